@@ -3,12 +3,14 @@
  * makes the test of faults a long one.
  */
 import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
 import { hash, randomBytes } from "node:crypto";
-import { mkdir, open, readFile, rm, utimes, writeFile } from "node:fs/promises";
+import { mkdir, open, readFile, rm, truncate, utimes, writeFile } from "node:fs/promises";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
+import { promisify } from "node:util";
 import { succeeds } from "#base/waiting.ts";
 import { noSnapshots } from "#disks/rules/vm-snapshot.ts";
 import { connectNbd, type NbdClient } from "#nbd/nbd-client.ts";
@@ -238,6 +240,20 @@ test("only the holder of the newest ticket reaches a copy, and only with encrypt
   using next = openCopySession(host.route, clock, never);
   await next.ask({ kind: "reset" });
   await assert.rejects(session.ask({ kind: "write", disk: "data", ranges: [] }), { code: "NODE_UNREACHABLE" });
+});
+
+test("the server of a copy finds its parameters for Diffie-Hellman, so it need not search for a prime", async () => {
+  await using scene = await createCopyScene(SIZE_BYTES);
+  const [, host] = scene.hosts;
+  await host.keep(2);
+  using session = openCopySession(host.route, createSystemClock({ keepsAlive: true }), never);
+  await session.ask({ kind: "ticket", disk: "data", sizeBytes: 0 });
+  const folder = join(host.files.directory.root, "key-data");
+  const credentials = `--object=tls-creds-psk,id=tls,endpoint=server,dir=${folder}`;
+  const load = () => promisify(execFile)("qemu-img", ["info", credentials, "null-co://"]);
+  await load();
+  await truncate(join(folder, "dh-params.pem"), 100);
+  await assert.rejects(load(), /Unable to load DH parameters/);
 });
 
 test("wherever a daemon ends while the guest is halted for a snapshot, the guest does not run without its copy", async () => {

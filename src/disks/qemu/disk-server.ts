@@ -2,7 +2,7 @@
  * Runs qemu-nbd for one disk, confined like the VM's QEMU. It has no network of its own, only the socket that it inherits,
  * and ends when its last client has left.
  */
-import { randomBytes } from "node:crypto";
+import { getDiffieHellman, randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { chmod, chown, mkdir, open, readdir, writeFile } from "node:fs/promises";
 import { createServer, type Server } from "node:net";
@@ -159,9 +159,22 @@ async function writeKey({ vmId, directory, host }: VmFiles, disk: string, key: s
   const user = host.confinement.userOf(vmId);
   await mkdir(folder, { recursive: true });
   await chmod(folder, 0o711);
-  await writeFile(join(folder, "keys.psk"), `${KEY_IDENTITY}:${key}\n`, { mode: 0o600 });
-  if (user !== undefined) await chown(join(folder, "keys.psk"), user.uid, user.gid);
+  const contents = { "keys.psk": `${KEY_IDENTITY}:${key}\n`, "dh-params.pem": diffieHellmanParameters() };
+  for (const [name, text] of Object.entries(contents)) {
+    await writeFile(join(folder, name), text, { mode: 0o600 });
+    if (user !== undefined) await chown(join(folder, name), user.uid, user.gid);
+  }
   return folder;
+}
+
+/**
+ * Without these, qemu-nbd searches for a prime before it answers, which can take seconds. TLS 1.3 does not use them.
+ * This is group 14 of RFC 3526 in the form of PKCS #3: a sequence of the prime and the generator 2.
+ */
+function diffieHellmanParameters(): string {
+  const encoded = Buffer.from(`308201080282010100${getDiffieHellman("modp14").getPrime("hex")}020102`, "hex");
+  const lines = encoded.toString("base64").replaceAll(/.{1,64}/g, "$&\n");
+  return `-----BEGIN DH PARAMETERS-----\n${lines}-----END DH PARAMETERS-----\n`;
 }
 
 async function listenOnFreePort({ host, first, count }: CopyPorts): Promise<{ listener: Server; port: number }> {
