@@ -134,6 +134,30 @@ scenario("a new VM that fails its check does not keep the others from going back
   await scene.expectVm("first", { state: "running", spec: { vcpus: 1 } });
 });
 
+const VOLUMES = table("volume", "x", { size: "64MiB" }) + table("volume", "y", { size: "1MiB", copies: 2 });
+const db = (values: object): string => VOLUMES + table("vm", "db", { image: "disk", ...values });
+const PORT = { publish: ["8080:80"] };
+const BAD = { vcpus: 2, memory: "512MiB", ...CRASHES };
+const STOPS_FIRST = {
+  "gives its port to another one": [db(PORT) + table("vm", "web"), db(BAD) + table("vm", "web", PORT)],
+  "gets its volume at another path": [db({ volumes: ["x:/old"] }), db({ volumes: ["x:/new"], ...BAD })],
+  "gets a volume with two copies in place of its own": [db({ volumes: ["x"] }), db({ volumes: ["y"], ...BAD })],
+} as const;
+
+for (const [change, [before, after]] of Object.entries(STOPS_FIRST)) {
+  scenario(`a VM that stops first, because it ${change}, gets all its settings back`, async (scene) => {
+    runPrograms(scene.cluster);
+    const { apply, begin, ended, call } = filesIn(scene);
+    await scene.importImage("disk");
+    await apply(before);
+    const { result, done, notes } = await ended(await begin(after));
+    assert.ok(done.includes("stop vm db"), done.join());
+    assert.equal(result, "went back", notes.join(" "));
+    assert.deepEqual((await call("diff", before)).changes, []);
+    await scene.expectVm("db", { state: "running", spec: { vcpus: 1 } });
+  });
+}
+
 scenario("a first apply that fails keeps the network of its database", ONE, async (scene) => {
   runPrograms(scene.cluster);
   const { begin, ended } = filesIn(scene);
