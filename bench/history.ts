@@ -26,7 +26,11 @@ export async function benchHistory(): Promise<BenchmarkRow[]> {
   const { spans } = figures;
   const timed = (what: string, times: readonly Times[], budget?: Budget): BenchmarkRow[] => {
     const shared = { unit: "ms", observations: times.length };
-    const medianOf = (figure: keyof Times) => bootstrap(times.map((each) => each[figure]), median);
+    const medianOf = (figure: keyof Times) =>
+      bootstrap(
+        times.map((each) => each[figure]),
+        median,
+      );
     return [
       { ...shared, what, interval: medianOf("wallMs"), budget },
       { ...shared, what: "  its processor time", interval: medianOf("cpuMs"), budget: undefined },
