@@ -26,7 +26,8 @@ async function startLoadedWeb(scene: Scene, settings: Parameters<typeof startWeb
 
 scenario("a group grows at once, and a new leader waits 5 minutes again before it shrinks", async (scene) => {
   const { web, load } = await startLoadedWeb(scene, { count: 2, min: 2, max: 4, requestTarget: 20 });
-  load.requestsPerSecond = 600;
+  // The rate is an average. Even with one second of this load, it needs more than the maximum, whenever the leader looks.
+  load.requestsPerSecond = 3000;
   await scene.pass(30_000);
   assert.equal(web.assigned.count, 4);
   assert.match(web.assigned.scalings[0]?.message ?? "", /members got \d+ requests a second, .* 4 is the maximum$/);
