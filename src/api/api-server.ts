@@ -134,6 +134,8 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
       onRequest(request, response, connection) {
         const isForServers = routes.byPath.get(pathOf(request))?.rules.requiredRole === "server";
         const answer = (): void => {
+          // The caller may have left while its key was checked.
+          if (request.socket.destroyed) return;
           const { principal } = dispatch(identifierOf(connection?.certified), request, response);
           if (connection !== undefined) connection.holder = holderOf(principal);
         };

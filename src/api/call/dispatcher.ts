@@ -55,7 +55,9 @@ export function createDispatcher(options: DispatcherOptions) {
     const contentType = contentTypeOf(request);
     const handler = known?.handler ?? (contentType.startsWith("application/connect+") ? unknown.stream : unknown.unary);
     const { caller, refusal } = identify(request, rules);
-    const peerAddress = caller.listener === "unix" ? undefined : request.socket.remoteAddress;
+    // The connection may be closed before the call has its turn, and then it has no address.
+    const { remoteAddress, remotePort } = request.socket;
+    const peerAddress = caller.listener === "unix" ? undefined : remoteAddress;
     const closing: Refusal | undefined = active.isDraining
       ? { reason: "shutting_down", error: shuttingDown() }
       : undefined;
@@ -88,7 +90,7 @@ export function createDispatcher(options: DispatcherOptions) {
       reachedHandler: false,
       failure: undefined,
     };
-    const served = serve({ call, handler, request, response })
+    const served = serve({ call, handler, request, response }, remotePort)
       .catch((error: unknown) => {
         telemetry.logger.error("a call could not be served", { "rpc.method": call.rpcMethod }, error);
         destroyResponse(response);
@@ -105,26 +107,25 @@ function createCallServer({ telemetry, callTelemetry, limits, clock }: Dispatche
   const turns = createTurnQueue(clock);
   const heartbeatTurns = createTurnQueue(clock);
 
-  function startSpan(call: Call, request: HttpRequest): ManualSpan {
+  function startSpan(call: Call, request: HttpRequest, peerPort: number | undefined): ManualSpan {
     const isKnown = call.caller.principal.kind !== "anonymous";
     const incoming = telemetry.tracing.extract(
       { get: (name) => headerOf(request, name), names: () => Object.keys(request.headers) },
       isKnown ? "known" : "stranger",
     );
     const place = planSpanPlace(incoming, isKnown, headerOf(request, SAMPLING_HEADER));
-    const { remoteAddress, remotePort } = request.socket;
     const authority = hostOf(request);
-    const peer = { listener: call.caller.listener, address: remoteAddress, port: remotePort, authority };
+    const peer = { listener: call.caller.listener, address: call.peerAddress, port: peerPort, authority };
     return callTelemetry.startSpan(call, place, peer, pathOf(request).slice(1, MAXIMUM_METHOD_LENGTH + 1));
   }
 
-  return async (exchange: Exchange): Promise<void> => {
+  return async (exchange: Exchange, peerPort: number | undefined): Promise<void> => {
     const { call, request } = exchange;
     const measurement = callTelemetry.measure(call);
     // After a restart of this server, thousands of nodes register and ask for their VMs. Heartbeats, which are not traced,
     // overtake them: otherwise, nodes would count as lost. After a pause, these can be many, too.
     await (call.rules.traced || call.method?.methodKind === "server_streaming" ? turns : heartbeatTurns).enter();
-    const span = isTraced(call) ? startSpan(call, request) : undefined;
+    const span = isTraced(call) ? startSpan(call, request, peerPort) : undefined;
     call.span = span;
     // A call without a span must not run in the span of the code that opened the listener.
     await telemetry.tracing.run(span?.context, () => answerCall(exchange, measurement, limits));

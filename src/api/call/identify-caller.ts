@@ -28,10 +28,12 @@ export interface TcpPolicy extends GuardPolicy, ForwardingPolicy {
 /** The result is for one call. @param certified undefined without TLS */
 export function identifyOnTcp(token: Secret, policy: TcpPolicy, certified: CertifiedPeer | undefined): IdentifyCaller {
   const readCaller = createCallerReader(certified, policy);
+  /** It is decided when the call begins. A later check may find the connection closed, and then it has no address. */
+  let isPlainFromAfar: boolean | undefined;
   return (request, rules) => {
     const scheme = certified === undefined ? "http" : "https";
     const hasToken = isAuthorized(request.headers.authorization, token);
-    const isPlainFromAfar =
+    isPlainFromAfar ??=
       certified === undefined && !policy.plainFromAnywhere && !isLoopback(request.socket.remoteAddress);
     const { invalid, ...caller }: ReadCaller =
       hasToken && !isPlainFromAfar ? { principal: { kind: "owner" } } : readCaller(request);
