@@ -113,26 +113,22 @@ async function followLinks(
   await page.goto(firstLink);
   await settle(page);
 
-  /** Resolves with the text of the page. The test's console has another port than the usual one. */
-  async function open(link: string): Promise<string> {
+  /** The parts of a page load one by one. The test's console has another port than the usual one. */
+  async function open(link: string, ...texts: readonly (string | RegExp)[]): Promise<void> {
     const { pathname, search } = new URL(link, firstLink);
     await page.goto(new URL(pathname + search, firstLink).href);
-    await settle(page);
-    return page.getByRole("main").innerText();
+    for (const text of texts) await page.getByRole("main").getByText(text).first().waitFor();
   }
 
-  async function openTrace(traceId: string | undefined): Promise<string> {
-    const links = page.locator(`a[href*="/traces/${traceId}"]`);
-    return open((await links.first().getAttribute("href")) ?? "");
+  async function linkToTrace(traceId: string | undefined): Promise<string> {
+    return (await page.locator(`a[href*="/traces/${traceId}"]`).first().getAttribute("href")) ?? "";
   }
 
-  assert.match(await open(release.link), /failed \d+ of \d+ requests/);
-  await page.getByText(CAUSE).first().waitFor();
-  assert.match(await openTrace(release.problem.evidence?.failedTraceId), /HTTP status 500/);
-  await page.getByText(CAUSE).first().waitFor();
+  await open(release.link, /failed \d+ of \d+ requests/, CAUSE);
+  await open(await linkToTrace(release.problem.evidence?.failedTraceId), /HTTP status 500/, CAUSE);
   for (const { link, problem } of [loss, back]) {
-    assert.match(await open(link), /lost|down/);
-    assert.match(await openTrace(problem.traceId), /vm\.(admit|place)/);
+    await open(link, problem.title);
+    await open(await linkToTrace(problem.traceId), /vm\.(admit|place)/);
   }
   assert.deepEqual(errors, []);
 }
