@@ -133,6 +133,8 @@ export function findServiceProblems(survey: Survey, service: ObjectOf<Service>):
   const hasBackend = service.status?.servingCount !== 0 || service.status.members.some(({ lastResort }) => lastResort);
   if (hasBackend && warnings.length === 0) return [];
   const { causes, reason, ...lack } = explainLack(survey, service);
+  // Only VMs that are being deleted get no connections, as in every release.
+  if (hasBackend && causes.length === 0) return [];
   if (hasBackend) return findWarnings(serviceKind, service, warnings).map((each) => ({ ...each, ...lack, causes }));
   const routes = survey.view.objects(routeKind, { project }).filter(({ spec }) => spec.service === name);
   return findNoBackend(survey, serviceKind, service, {

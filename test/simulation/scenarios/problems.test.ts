@@ -90,6 +90,18 @@ scenario(
   },
 );
 
+scenario("old members that take minutes to stop are no problem while new ones serve", async (scene) => {
+  const web = await startWeb(scene);
+  const shutdown = Promise.withResolvers<void>();
+  scene.quirks.beforeShutdown = shutdown.promise;
+  await web.update({ vm: { commandLine: "program=good next" } });
+  await scene.until("a member to leave", () => web.members().some(({ intent }) => intent.desiredState === "deleted"));
+  await scene.pass(2 * MINUTE_MS);
+  shutdown.resolve();
+  await web.untilEnded();
+  assert.deepEqual(await everSeen(scene), []);
+});
+
 for (const role of ["leader", "follower"]) {
   scenario(
     `a dead ${role} is one problem within 25 s, for all that follows from it, and ends when it is back`,
