@@ -330,6 +330,7 @@ function traces(): Row {
         title: "Spans that nodes remember",
         description:
           "Spans whose traces may still be exported, and the limit. It is normal that the limit is reached: new spans replace the oldest.",
+        width: 12,
         limits: ["limit"],
         queries: [
           { expr: sum([], select(telemetryRecorderSpanCount)), legend: "kept" },
@@ -341,6 +342,7 @@ function traces(): Row {
         description:
           "Measurements with a link to their trace. If there are none, `exemplars` is off, or no traces are exported.",
         unit: "cps",
+        width: 12,
         queries: [{ expr: sum([], rate(telemetryExemplars)), legend: "exemplars" }],
       }),
     ],

@@ -61,6 +61,9 @@ const BOUNDED_CACHES = new Set([
   "members",
   // When the leader has first seen a period, for 15 minutes after its end: control/loop/expiry.ts.
   "measuredPeriods",
+  // The library of protobuf makes these for each type of message when it first reads or writes one.
+  "fieldReaders",
+  "fieldWriters",
   // The last spans, one example for each bucket, the last lines of etcd, and the last events of its gRPC client.
   "get.traces",
   "shelves",
