@@ -17,6 +17,6 @@
 #   per_vm_attribute  true (on an attribute): it names one VM
 #   omits      attributes that upstream has on a signal and we have not, with the reasons
 #   specified_by  (on an attribute of upstream's) who names it, if not the conventions
-schema_url: https://blixard.example/schemas/0.1.0
+schema_url: https://blixard.example/schemas/0.2.0
 description: Signals of Blixard, which runs microVMs and shows why everything is in the state it is in.
 stability: development

@@ -34,11 +34,13 @@ test("a cluster of 0.1.0 loses no request in its upgrade, and no write in failov
       await node.json(line.split(" "));
     await createWriter(node);
 
+    // A new copy begins only on a node of the VM's release. So the VM goes round: to its keeper, the third, and back.
     const first = await findGuest(cluster);
-    await upgrade(cluster, first.keeper);
-    await failOver(cluster, "from 0.1.0");
+    await upgrade(cluster, first.own);
     await failOver(cluster, "to 0.1.0");
-    for (const machine of [first.own, first.third]) await upgrade(cluster, machine);
+    await upgrade(cluster, first.third);
+    await failOver(cluster, "from 0.1.0");
+    await upgrade(cluster, first.keeper);
     await failOver(cluster, "after the upgrade");
   });
 

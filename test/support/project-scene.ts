@@ -158,7 +158,7 @@ export async function startProjects(context: TestContext, options: ApiFixtureOpt
     },
     async startAgent() {
       const invitation = (await owner.run("cluster token create --role node")).trim();
-      const own = { nodeId: AGENT_ID, version: "0.1.0", addresses: ["127.0.0.1"] };
+      const own = { nodeId: AGENT_ID, version: "0.2.0", addresses: ["127.0.0.1"] };
       const joined = await joinCluster({ ...own, invitation, now: parts.now });
       const peers = createPeerConnections({ ...parts, clusterId: joined.clusterId, trust: () => joined });
       const link = { peers, servers: new ServerList([api.addresses.tcp]), clock };

@@ -74,7 +74,7 @@ export function aRegistration(overrides: Partial<NodeRegistration> = {}): NodeRe
     knowsImageLayers: true,
     id: "node-1",
     capacity: { vcpus: 8, memoryBytes: 8 * 1024 ** 3, diskBytes: 100 * 1024 ** 3 },
-    version: "0.1.0",
+    version: "0.2.0",
     driver: "qemu",
     accelerator: "tcg",
     acceleratorReason: "there is no /dev/kvm",

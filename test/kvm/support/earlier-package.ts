@@ -4,8 +4,8 @@ import { buildInCache } from "#test/support/debian-tree.ts";
 import { tryCommand } from "../../../scripts/setup/run-command.mjs";
 import { repositoryDir } from "../../../scripts/test/repository.ts";
 
-/** The tag of the last release. Before the first release, it is a commit with the same format of the store. */
-const EARLIER_RELEASE = "5939ae516f842cedf4fda3509f6c7479d7192826";
+/** The commit or the tag of the last release, which is 0.1.0. */
+const EARLIER_RELEASE = "1ed88ff1";
 
 const BUILD = String.raw`
 mkdir source

@@ -189,13 +189,13 @@ scenario("a VM moves after the silent node of its copy is drained", async (scene
 scenario("a VM with a complete copy moves only between nodes with the same release", async (scene) => {
   async function upgrade(machine: SimulatedMachine): Promise<void> {
     await machine.stopDaemon();
-    machine.install("0.2.0");
+    machine.install("0.3.0");
     machine.start();
     await scene.pass();
   }
   const { first, second } = await createProtectedVm(scene);
   await upgrade(second);
-  await assert.rejects(scene.vms.migrateVm({ vm: "db", node: second.id }), /has release 0.2.0, not 0.1.0/);
+  await assert.rejects(scene.vms.migrateVm({ vm: "db", node: second.id }), /has release 0.3.0, not 0.2.0/);
   await upgrade(first);
   await scene.settle(scene.vms.migrateVm({ vm: "db" }));
   await scene.expectVm("db", { nodeId: second.id });

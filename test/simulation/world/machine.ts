@@ -47,7 +47,7 @@ export function createMachine(surroundings: Surroundings, history: History, opti
   let offsetMs = 0;
   const place = { machine: id, offsetMs: () => offsetMs, onChanged: network.refresh };
   const host = createSimulatedHost({ ...options.host, clock: createProcess(scheduler, place).clock });
-  const state: MachineState = { ...options, host, images: new Map(), savedServers: [], version: "0.1.0" };
+  const state: MachineState = { ...options, host, images: new Map(), savedServers: [], version: "0.2.0" };
   let power: SimulatedMachine["power"] = "on";
   let plugIn: (() => void) | undefined;
   let process: SimulatedProcess | undefined;

@@ -80,11 +80,9 @@ export function normalizeOptions(spec: RouteSpec): RouteSpec {
 export function requireUpgradedNodes(spec: RouteSpec, view: Pick<KindView, "nodes">): void {
   const used = optionNames.find((name) => (typeof spec[name] === "boolean" ? spec[name] : spec[name].length > 0));
   if (used === undefined) return;
-  const nodes = view.nodes().filter(({ removed, version }) => !removed && version !== "");
-  const old = nodes.filter(({ version }) => version.startsWith("0.1."));
-  // One of the nodes runs this code, so they all know the settings if they all have one release.
-  if (old[0] === undefined || old.length === nodes.length) return;
-  const problem = `node ${old[0].id} has version ${old[0].version}, which would ignore this setting`;
+  const old = view.nodes().find(({ removed, version }) => !removed && version.startsWith("0.1."));
+  if (old === undefined) return;
+  const problem = `node ${old.id} has version ${old.version}, which would ignore this setting`;
   throw invalid(
     `spec.${used}`,
     problem,
