@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { version } from "#cli/version.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { nounOf } from "#kinds/kind.ts";
-import { type Expected, fixtureFiles, listObjects, runAt } from "#test/fixtures/fixture.ts";
+import { type Expected, fixtureFiles, listObjects, readHistory, runAt } from "#test/fixtures/fixture.ts";
 import { newTargetFolder } from "#test/support/backup-root.ts";
 import { killMentioning, TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
@@ -19,9 +19,10 @@ import { runCommand, tryCommand } from "./setup/run-command.mjs";
 import { repositoryDir } from "./test/repository.ts";
 
 const HOST = "shop.example.com";
-const LISTS = [...allKinds.map(({ name }) => nounOf(name)), "vm", "image", "access"].map((noun) => `${noun} list`);
+const NOUNS = [...allKinds.map(({ name }) => nounOf(name)), "vm", "image", "access"];
+const LISTS = [...NOUNS.map((noun) => `${noun} list`), "applies"];
 /** A node computes the other fields, or changes them by itself. */
-const LASTING_FIELDS = ["id", "name", "metadata", "spec", "assigned", "role", "digest"];
+const LASTING_FIELDS = ["id", "name", "metadata", "spec", "assigned", "role", "digest", "created", "changeCount"];
 
 const files = fixtureFiles(version);
 const targetFolder = newTargetFolder();
@@ -36,10 +37,13 @@ try {
   const disks = await createVm(node);
   await createObjects(node, secret);
   await node.json(["backup", "create", "db", "--target", "nas", "--wait"]);
-  const expected: Expected = { etcdVersion: readEtcdVersion(node), lists: await readLists(node), secret, disks };
-  writeFileSync(files.expected, `${JSON.stringify(expected, undefined, 2)}\n`);
+  const traceId = await applyFile(node);
+  const lists = await readLists(node);
   await node.endDaemon();
   await killMentioning(node.dataDirectory);
+  const history = readHistory(node.dataDirectory, traceId, Date.now());
+  const expected: Expected = { etcdVersion: readEtcdVersion(node), lists, secret, disks, history };
+  writeFileSync(files.expected, `${JSON.stringify(expected, undefined, 2)}\n`);
   await pack(node.dataDirectory, files.dataDirectory);
   await pack(targetFolder, files.backup);
   await runCommand(["buf", "build", repositoryDir, "--exclude-source-info", "--output", files.messages]);
@@ -94,6 +98,18 @@ async function createObjects(node: TestNode, secret: string): Promise<void> {
   }
   const [token = ""] = /blx1\.\S+/.exec(await runAt(node, "access", "create", "colleague", "--role", "viewer")) ?? [];
   await runCommand([node.launcher, "login", token], { env: { XDG_CONFIG_HOME: join(node.directory, "laptop") } });
+}
+
+/** Resolves with the ID of the apply's trace. */
+async function applyFile(node: TestNode): Promise<string> {
+  await node.json([
+    "apply",
+    "-f",
+    putFile(node, "file.toml", 'set = "fixture"\n[[network]]\nname = "applied"\n'),
+    "--wait",
+  ]);
+  const { applies } = await node.json<{ applies: [{ created: { trace: { traceId: string } } }] }>(["applies"]);
+  return applies[0].created.trace.traceId;
 }
 
 async function readLists(node: TestNode): Promise<Expected["lists"]> {
