@@ -32,6 +32,7 @@ const MUST_BE_SEEN = [
   "slirp4netns network",
   "dnsmasq --dhcp-authoritative network",
   "dnsmasq --port=335 network",
+  "nft --interactive network",
   "qemu-nbd VM",
   "copy-relay.js relay",
   "network-program.js udp network",

@@ -1,5 +1,7 @@
 /** Tests which connections the kernel allows to the user that guests with egress run as. */
 import assert from "node:assert/strict";
+import { createSocket } from "node:dgram";
+import { once } from "node:events";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -96,10 +98,13 @@ async function findOut(): Promise<Findings> {
   const runNft = (...args: readonly string[]): Promise<string> =>
     runCommandOrThrow({ command: nft, args, environment, timeoutMs: 10_000 });
   // Not the log: on a busy machine, the guard may have restored the rules before, too.
-  const areInForce = async (): Promise<boolean> => (await runNft("list", "ruleset")).includes("reject");
+  const areInForce = async (): Promise<boolean> => (await runNft("list", "ruleset")).includes("goto refuse");
   await runNft("flush", "table", "inet", "blixard_egress");
   await waitFor("the rules are in force again", areInForce);
   found["afterFlush"] = [await reachedBy(plain.groupId), await reachedBy(trusted.groupId)];
+  // The host's own rules must not see the mark with which the guard answers its kill switch.
+  await runNft("table ip host { chain out { type filter hook output priority mangle; meta mark != 0 reject; }; }");
+  found["withRulesForMarks"] = await reachedBy(plain.groupId);
   await guard.stop();
 
   // This one would look again only in an hour.
@@ -112,8 +117,14 @@ async function findOut(): Promise<Findings> {
   await waitFor("the rules are in force at once", areInForce);
   await slow.stop();
 
-  // The next daemon has no server, and nftables only works after some time.
   await runNft("flush", "ruleset");
+  found["withoutDaemon"] = {
+    guests: [await sendableBy(plain.groupId), await sendableBy(trusted.groupId)],
+    others: await sendableBy(0),
+    publishedPort: await network.isReachable(addresses.loopback, 8080),
+  };
+
+  // The next daemon has no server, and nftables only works after some time.
   const isRepaired = join(directory, "repaired");
   const libraries = environment["LD_LIBRARY_PATH"] ?? "";
   const script = `#!/bin/sh\n[ -e ${isRepaired} ] && LD_LIBRARY_PATH=${libraries} exec ${nft} "$@"\n`;
@@ -121,7 +132,6 @@ async function findOut(): Promise<Findings> {
   const later = createEgressGuard({ ...options, tools: { ...testTools, path: `${directory}:${testTools.path}` } });
   await assert.rejects(later.close({ ...trusted, isRunning: true }), /nftables refused/);
   await writeFile(isRepaired, "");
-  await until("the rules are in force", trusted, "loopback", false);
   await until("the guest has its ranges", trusted, "lan", true);
   found["afterRestart"] = await reachedBy(trusted.groupId);
   await later.close({ ...plain, groupId: trusted.groupId });
@@ -132,6 +142,7 @@ async function findOut(): Promise<Findings> {
   await until("the group of a guest that has ended loses its ranges", trusted, "lan", false);
   await later.follow(cluster);
   await later.stop();
+  found["tablesAtEnd"] = await runNft("list", "tables");
   await rm(directory, { recursive: true });
   return found;
 }
@@ -158,6 +169,18 @@ async function reachableBy(
   return found;
 }
 
+/** A connection whose packets are dropped would only hang. With UDP, the kernel says at once that it has dropped one. */
+async function sendableBy(groupId: number): Promise<readonly string[]> {
+  await using socket = createSocket("udp4");
+  await asGroup(groupId, () => once(socket.bind(), "listening"));
+  const found: string[] = [];
+  for (const [name, address] of Object.entries(addresses)) {
+    const error = await new Promise((resolve) => socket.send("hello", ANSWER_PORT, address, resolve));
+    if (error === null) found.push(name);
+  }
+  return found;
+}
+
 if (isInPrivateHost) {
   process.stdout.write(JSON.stringify(await findOut()));
 } else {
@@ -176,8 +199,11 @@ if (isInPrivateHost) {
         ["otherOfHost", "outside", "lan", "floating"],
       ],
       afterFlush: [["outside"], ["outside", "lan"]],
+      withRulesForMarks: ["outside"],
+      withoutDaemon: { guests: [[], []], others: Object.keys(addresses), publishedPort: true },
       afterRestart: ["outside", "lan"],
       sharedGroup: ["outside"],
+      tablesAtEnd: "table inet blixard_egress\n",
     });
   });
 }

@@ -7,7 +7,8 @@
  *   guest → libslirp (group of egress-users.ts) → connect() → hook "output" → rejected or allowed
  *
  * Other programs may remove the rules (many firewall configurations contain "flush ruleset"), so they are written again
- * at once, and regularly, while they are needed. A file has the cluster's addresses for a daemon that starts without a server.
+ * at once, and regularly, while they are needed. Until then, `kill-switch.ts` drops the packets of guests. A file has the
+ * cluster's addresses for a daemon that starts without a server.
  *
  * A network namespace instead of the group would need forwarding and NAT, which often conflict with existing firewalls.
  * passt would be one more process for each guest, and its release in Debian 12 is under the AGPL.
@@ -29,6 +30,7 @@ import { runCommand, type RunResult } from "#process/run.ts";
 import { readHostResolver } from "../names/host-resolver.ts";
 import type { ProgramHost } from "../program-host.ts";
 import { keepForwarder } from "./keep-forwarder.ts";
+import { keepKillSwitch } from "./kill-switch.ts";
 import { EGRESS_TABLE, planEgressRules, planLastResort } from "./plan-egress-rules.ts";
 import { watchFlushes } from "./watch-flushes.ts";
 
@@ -47,7 +49,7 @@ export interface EgressProgram {
 
 export interface EgressGuard {
   /**
-   * Installs the rules and keeps them, and the DNS forwarder to which they lead. Idempotent.
+   * Installs the rules and keeps them, their kill switch, and the DNS forwarder to which they lead. Idempotent.
    * @throws BlixardError EGRESS_UNPROTECTED, TOOL_MISSING, NETWORK_UNAVAILABLE; then the program must not start
    */
   close(program: EgressProgram): Promise<void>;
@@ -55,7 +57,7 @@ export interface EgressGuard {
   release(owner: string): void;
   /** It does not wait for the kernel. The change also applies to open connections. @throws errors of the file system */
   follow(cluster: ClusterAddresses): Promise<void>;
-  /** The rules stay. The forwarder goes on if a program needs it. */
+  /** The rules stay. The kill switch and the forwarder go on if a program needs them. */
   stop(): Promise<void>;
 }
 
@@ -91,6 +93,7 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
   /** Older rules must never replace newer ones. */
   const inOrder = createQueue();
   const forwarder = keepForwarder(options);
+  const killSwitch = keepKillSwitch(options, suffix);
   /** The rules allow these. */
   let allowedServers: readonly string[] = [];
   /** Until then, the daemon may not have found the programs of the one before it. */
@@ -113,6 +116,7 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
       const { code, stderr } = await runNft(["-f", "-"], planEgressRules({ ...known, suffix, nameServers, ranges }));
       if (code !== 0) throw unprotected(`nftables refused the rules: ${stderr.trim().split("\n")[0] ?? ""}`);
       allowedServers = nameServers;
+      if (!stopped.signal.aborted) killSwitch.start();
       // Without it, guests only wait longer for a name that fails.
       if (nameServers.length > 1) await runNft(["-f", "-"], planLastResort());
     } catch (error) {
@@ -121,7 +125,7 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
     }
   }
 
-  const warning = "guests with egress may reach nodes and private ranges";
+  const warning = "guests with egress may reach new nodes, or nothing at all";
   const task = { name: "egress_rules", warning, isUrgent: true, clock, backoff: intervalMs } as const;
   const watch = tasks.repeat({ ...task, wake: changed, signal: stopped.signal }, async () => {
     const { stdout } = await runNft(["list", "chain", ...EGRESS_TABLE.split(" "), `output_${suffix}`]);
@@ -192,7 +196,7 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
       startWatching();
       if (isRunning) return;
       await followResolver();
-      await forwarder.waitUntilReady(stopped.signal);
+      await Promise.all([killSwitch.waitUntilReady(stopped.signal), forwarder.waitUntilReady(stopped.signal)]);
     },
     release(owner) {
       const program = programs.get(owner);
@@ -210,8 +214,8 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
     async stop() {
       stopped.abort();
       observed?.[Symbol.dispose]();
-      await Promise.all([flushes.stop(), forwarder.release()]);
-      if (hasHeardFromCluster && programs.size === 0) await forwarder.remove();
+      await Promise.all([flushes.stop(), killSwitch.release(), forwarder.release()]);
+      if (hasHeardFromCluster && programs.size === 0) await Promise.all([killSwitch.remove(), forwarder.remove()]);
     },
   };
 }

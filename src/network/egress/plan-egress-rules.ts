@@ -1,5 +1,5 @@
 /**
- * The nftables table of the egress guard. Pure.
+ * The nftables tables of the egress guard and of its kill switch. Pure.
  *
  * Several nodes may run on one host, also of different clusters. So each has its own chains, and a packet must pass all
  * of them. They share only the private ranges that each group may reach.
@@ -29,11 +29,24 @@ const DNS_FLAGS = { both: `@th,${(8 + 2) * 8},16`, second: `@th,${(8 + 3) * 8},8
 const NOT_IMPLEMENTED = { answer: `${DNS_FLAGS.both} set 0x8184`, matches: `${DNS_FLAGS.second} & 0x0f == 4` };
 const TO_SERVER_FAILURE = `${DNS_FLAGS.second} set 0x82`;
 
+/**
+ * The guard's table sets this bit of a packet's mark, and so shows the kill switch that it exists. It clears the bit right
+ * afterwards, so the host's own rules never see it.
+ */
+const GUARDED_BIT = 0x0100_0000;
+/** They come after connection tracking, and before the priority `mangle`, at which other programs use marks. */
+const MARK_PRIORITIES = { set: -163, check: -162, clear: -161 };
+
+const OF_GUESTS = `meta skgid { ${EGRESS_IDS} }`;
+const outputHookAt = (priority: number): string => `{ type filter hook output priority ${priority}; policy accept; }`;
+
 const hooks: Readonly<Record<string, string>> = {
   // Before address translation, so that published ports of containers count as ports of the host.
   output: "{ type filter hook output priority mangle; policy accept; }",
   // Before the translations of other programs, of which some take all packets to port 53.
   to_forwarder: "{ type nat hook output priority -110; policy accept; }",
+  set_mark: outputHookAt(MARK_PRIORITIES.set),
+  clear_mark: outputHookAt(MARK_PRIORITIES.clear),
 };
 
 export interface EgressRules extends ClusterAddresses {
@@ -87,8 +100,10 @@ export function planEgressRules(rules: EgressRules): string {
       `fib daddr type { local, broadcast, anycast, multicast } ${refuse}`,
       outside,
     ],
-    output: [`meta skgid { ${EGRESS_IDS} } jump guests_${suffix}`],
-    to_forwarder: [`meta skgid { ${EGRESS_IDS} } ${FORWARDERS} ${DNS} dnat ip to ip daddr : ${FORWARDER_PORT}`],
+    output: [`${OF_GUESTS} jump guests_${suffix}`],
+    to_forwarder: [`${OF_GUESTS} ${FORWARDERS} ${DNS} dnat ip to ip daddr : ${FORWARDER_PORT}`],
+    set_mark: [`${OF_GUESTS} meta mark set meta mark | ${GUARDED_BIT}`],
+    clear_mark: [`${OF_GUESTS} meta mark set meta mark & ${~GUARDED_BIT >>> 0}`],
   };
   return [
     `add table ${EGRESS_TABLE}`,
@@ -101,6 +116,22 @@ export function planEgressRules(rules: EgressRules): string {
     ...ranges.entries().flatMap(([groupId, own]) => planGrant(groupId, own)),
     "",
   ].join("\n");
+}
+
+/**
+ * Input for `nft --interactive`, in which each line is one transaction. The second one has output only if the first has
+ * succeeded. Packets are dropped and not refused, so that connections survive a reload of the host's firewall.
+ */
+export function planKillSwitch(suffix: string): string {
+  const table = `inet blixard_kill_switch_${suffix}`;
+  const commands = [
+    `add table ${table} { flags owner; }`,
+    `add chain ${table} output ${outputHookAt(MARK_PRIORITIES.check)}`,
+    // Published ports need their replies.
+    `add rule ${table} output ct direction reply accept`,
+    `add rule ${table} output ${OF_GUESTS} meta mark & ${GUARDED_BIT} == 0 drop`,
+  ];
+  return `${commands.join("; ")}\nlist chain ${table} output\n`;
 }
 
 /**
