@@ -123,7 +123,7 @@ export function createFailoverControlPlane(options: FailoverControlPlaneOptions)
 
   return {
     register(registration, fenced, absenceMs) {
-      // No heartbeat is sent meanwhile, so it must not wait for a silent server, such as one whose role is changing.
+      // The deadline of guests is not extended meanwhile, so it must not wait for a silent server, such as one whose role is changing.
       const server = standIn !== undefined && servers.all.includes(standIn) ? standIn : servers.current;
       standIn = undefined;
       return findingServers(

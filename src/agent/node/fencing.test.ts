@@ -189,3 +189,72 @@ describe("an agent of a cluster with other nodes", () => {
     assert.equal(copy.launches.length, 0);
   });
 });
+
+describe("an agent that registers again", () => {
+  test("sends heartbeats while a registration hangs, but extends no deadline that the new lease may not cover", async (t) => {
+    const { guest, clock, controlPlane, start } = createAgentBench(t);
+    controlPlane.growCluster();
+    await start(anAssignment());
+    const answer = Promise.withResolvers<void>();
+    const punctual = { ...controlPlane };
+    controlPlane.register = (...request) => answer.promise.then(() => punctual.register(...request));
+    const heartbeat = t.mock.method(controlPlane, "heartbeat");
+    controlPlane.changeLease(60_000);
+    await clock.advance(9_500);
+    const sentCount = heartbeat.mock.callCount();
+    await clock.advance(7_000);
+    const { isFrozen } = guest("vm-1");
+    answer.resolve();
+    assert.deepEqual({ sentCount, isFrozen }, { sentCount: 3, isFrozen: true });
+  });
+
+  test("does not take the end of its old lease for a loss while it registers again", async (t) => {
+    const { clock, controlPlane, start } = createAgentBench(t);
+    controlPlane.growCluster();
+    await start(anAssignment());
+    const before = controlPlane.registrations;
+    const punctual = { ...controlPlane };
+    controlPlane.register = async (...request) => {
+      const grant = await punctual.register(...request);
+      controlPlane.fail("heartbeat", new BlixardError("LEASE_LOST", "replaced"));
+      await clock.delay(7_000);
+      controlPlane.fail("heartbeat", undefined);
+      return grant;
+    };
+    controlPlane.changeLease(60_000);
+    await clock.advance(30_000);
+    controlPlane.register = punctual.register;
+    assert.equal(controlPlane.registrations, before + 1);
+  });
+
+  test("registers through another server within seconds if its own dies during a registration", async (t) => {
+    const { clock, controlPlane, start } = createAgentBench(t);
+    controlPlane.growCluster();
+    await start(anAssignment());
+    const before = controlPlane.registrations;
+    const working = { ...controlPlane };
+    const { promise: silence, reject: timeOut } = Promise.withResolvers<never>();
+    let isDead = false;
+    const dying: ControlPlane = {
+      ...working,
+      heartbeat: (leaseId) => (isDead ? silence : working.heartbeat(leaseId)),
+      register() {
+        isDead = true;
+        return silence;
+      },
+    };
+    const failover = createFailoverControlPlane({
+      clock,
+      servers: new ServerList(["a:1", "b:1"]),
+      controlPlaneOf: (server) => (server === "a:1" ? dying : working),
+      isMachineSilent: async (server) => server === "a:1" && isDead,
+    });
+    controlPlane.heartbeat = (...request) => failover.heartbeat(...request);
+    controlPlane.register = (...request) => failover.register(...request);
+    controlPlane.changeLease(60_000);
+    await clock.advance(8_000);
+    const { registrations } = controlPlane;
+    timeOut(new BlixardError("DEADLINE_EXCEEDED", "no answer"));
+    assert.equal(registrations, before + 1);
+  });
+});

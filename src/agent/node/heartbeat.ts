@@ -17,7 +17,7 @@ import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { heartbeatTiming, LEASE_TTL_MS } from "#model/cluster/lease-timing.ts";
 import { isFencing } from "#model/cluster/node.ts";
 import { isRemoval } from "#model/cluster/node-removal.ts";
-import { atMost, retryWhile, untilNextIntervalMs } from "#base/waiting.ts";
+import { atMost, NOT_NEEDED, pause, retryWhile, succeeds, unlessAborted, untilNextIntervalMs } from "#base/waiting.ts";
 import type { Logger, Telemetry } from "#telemetry/port.ts";
 import type { AgentRegistration, ControlPlane, Heartbeat } from "../control-plane.ts";
 import { createNodeLeaseKeeper, type FenceRule, NO_FENCE, type NodeLeaseOptions } from "./node-lease.ts";
@@ -106,8 +106,18 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
   /** The guests already have the deadline of a shorter lease, because the answer to the registration can be lost. */
   async function agree(grant: LeaseGrant): Promise<void> {
     const rule = nodeLease.ruleFor(grant);
-    if (grant.registerAgain || !hasSameContent(rule, knownRule) || changingPartOf(registration()) !== knownAs)
-      await register(rule);
+    const isKnown = hasSameContent(rule, knownRule) && changingPartOf(registration()) === knownAs;
+    if (isKnown && !grant.registerAgain) return;
+    const ended = new AbortController();
+    await Promise.all([register(rule).finally(() => ended.abort(NOT_NEEDED)), keepAlive(grant.leaseId, ended.signal)]);
+  }
+
+  /**
+   * These heartbeats keep the node alive in the cluster while it registers again, and find a server that has failed. Their
+   * answers do not count: the registration revokes this lease, and its own may have begun before they were sent.
+   */
+  async function keepAlive(held: string, ended: AbortSignal): Promise<void> {
+    while (await pause(clock, intervalMs, ended)) await succeeds(unlessAborted(controlPlane.heartbeat(held), ended));
   }
 
   /** If only punctual answers counted, a store that is slow for 12 s would end guests whose lease it keeps renewing. */

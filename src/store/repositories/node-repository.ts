@@ -210,7 +210,8 @@ function register(store: KeyValueStore, request: RegisterNode, options?: CallOpt
         store.get(livenessKey(nodeId), options),
       ]);
       if (liveness !== undefined) checkLocation(registration, node?.value);
-      const compare = [unchanged(nodeKey(nodeId), node), unchanged(livenessKey(nodeId), liveness)];
+      // Every registration writes the node's record. Its liveness is not compared, because heartbeats go on writing that.
+      const compare = [unchanged(nodeKey(nodeId), node)];
       const success = [
         putRecord(nodeKey(nodeId), nodeCodec, carryUnknown(node?.value, registration)),
         putRecord(livenessKey(nodeId), leaseHolderCodec, holder, lease.id),

@@ -250,6 +250,20 @@ describe("nodes", () => {
     await memory.close();
   });
 
+  test("the heartbeats of a server do not keep it from registering again", async () => {
+    const registration = aRegistration({ server: true, fenced: true });
+    const request = { registration, instanceId: "a", leaseTtlMs: 10_000 };
+    const nodes = createNodeRepository(store);
+    const { leaseId } = await nodes.register(request);
+    const overtaken = createNodeRepository({
+      ...store,
+      transact: (...call) => nodes.confirmHeartbeat("node-1", leaseId).then(() => store.transact(...call)),
+    });
+    const next = await overtaken.register(request);
+    assert.equal((await memory.get(livenessKey("node-1")))?.leaseId, next.leaseId);
+    await memory.close();
+  });
+
   test("a node whose registration was not confirmed counts as alive, because its guests may still run", async () => {
     const register = { registration: aRegistration({ fenced: true }), instanceId: "a", leaseTtlMs: 10_000 };
     await createNodeRepository(store).register(register);
