@@ -10,12 +10,15 @@ export function createNodeHistoryReconciler(nodes: NodeRepository, clock: Clock)
     name: "node_history",
     async reconcile({ term, view, nodesChanged }) {
       if (!nodesChanged) return nothingDone;
-      const { nodeHistories } = view();
+      const { nodeHistories, serverParts } = view();
       const writes = view()
         .nodes()
         .flatMap((node) => {
           const previous = nodeHistories.get(node.id);
-          const next = observeNode(previous?.value, { ...node, alive: isAnswering(node) }, clock.now());
+          // After a restart, a server registers as an agent until its member serves.
+          const hasMember = serverParts.get(node.id)?.value.invitation !== undefined;
+          const server = node.server || (hasMember && previous?.value.server === true);
+          const next = observeNode(previous?.value, { ...node, server, alive: isAnswering(node) }, clock.now());
           return next === previous?.value ? [] : [{ previous, next }];
         });
       return outcomeOfBatch("recorded", await nodes.recordHistories(term, writes));
