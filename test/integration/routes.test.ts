@@ -15,8 +15,8 @@ import type { NetworkChange } from "#network/network-plane.ts";
 import { applyChanges, createNetworkState } from "#network/plan/network-state.ts";
 import { createSimulatedPlane } from "#network/simulated-plane.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
-import { startApi } from "#test/support/api-server.ts";
-import { commandsAt, prepareShop } from "#test/support/network-api.ts";
+import { type ApiFixture, startApi } from "#test/support/api-server.ts";
+import { commandsAt, prepareShop, registerNode } from "#test/support/network-api.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
 const service = (name: string, options: string) => `service create ${name} --network shop --select app=web ${options}`;
@@ -32,19 +32,20 @@ async function prepareProjects(context: TestContext) {
   return scene;
 }
 
+function explainClientOf(context: TestContext, api: ApiFixture) {
+  const createConnection = () => connect(api.addresses.unix);
+  const sessionManager = new Http2SessionManager("http://localhost", {}, { createConnection });
+  context.after(() => sessionManager.abort());
+  return createClient(ExplainService, createGrpcTransport({ baseUrl: "http://localhost", sessionManager }));
+}
+
 describe("a service", () => {
   test("has a summary with the addresses of its own project, which come in pages", async (context) => {
     const { api, succeed } = await prepareProjects(context);
     await succeed(route("shop", "shop.test --path /api"));
     await succeed(route("off", "off.test --disabled"));
     await succeed("service update web --publish 0.0.0.0:8088:80");
-    const createConnection = () => connect(api.addresses.unix);
-    const sessionManager = new Http2SessionManager("http://localhost", {}, { createConnection });
-    context.after(() => sessionManager.abort());
-    const { summarizeServices } = createClient(
-      ExplainService,
-      createGrpcTransport({ baseUrl: "http://localhost", sessionManager }),
-    );
+    const { summarizeServices } = explainClientOf(context, api);
     const first = await summarizeServices({ allProjects: true, pageSize: 1 });
     const second = await summarizeServices({ allProjects: true, pageSize: 1, pageToken: first.nextPageToken });
     assert.deepEqual(
@@ -192,6 +193,30 @@ describe("a route", () => {
     const explained = await succeed("explain connection http://www.shop.test/a --resolve 10.0.0.1");
     assert.match(explained, /route www redirects www.shop.test\/ to https:\/\/shop.test/);
     await succeed("route update www --reset redirect --service web --sticky --strip-prefix");
+  });
+
+  test("has the port of the nodes in its URL, unless one has the default or a load balancer comes first", async (context) => {
+    const { api, succeed } = await prepareProjects(context);
+    const listenAt = (id: string, port: number) =>
+      registerNode(api, {
+        id,
+        routeListeners: [
+          { scheme: "http", address: "0.0.0.0", port },
+          { scheme: "https", address: "0.0.0.0", port: 8443 },
+        ],
+      });
+    await listenAt("node-1", 8001);
+    await succeed(route("shop", "shop.test --path /api"));
+    await succeed(route("blog", "blog.test"));
+    assert.match(await succeed("route list"), /http:\/\/shop.test\/api/);
+    await listenAt("node-2", 8002);
+    assert.match(await succeed("route list"), /http:\/\/shop.test:8001\/api/);
+    await succeed("certificate create shop --host shop.test");
+    await succeed("route update shop --certificate shop");
+    assert.match(await succeed("route get shop"), /https:\/\/shop.test:8443\/api/);
+    await succeed("route update shop --trusted-proxy 10.0.0.5");
+    const { services } = await explainClientOf(context, api).summarizeServices({ name: "web" });
+    assert.deepEqual(services[0]?.urls.toSorted(), ["http://blog.test:8001/", "https://shop.test/api"]);
   });
 
   test("and a published port cannot both have the port for HTTP", async (context) => {

@@ -12,7 +12,7 @@ import type { Service } from "#gen/api/blixard/v1/service_pb.ts";
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
 import { releaseStateName } from "#kinds/declared/group/group-texts.ts";
 import { assignedOf } from "#kinds/declared/group/versions.ts";
-import { urlOf } from "#kinds/declared/network/route.ts";
+import { urlOf, urlPortOf } from "#kinds/declared/network/route.ts";
 import { publishedAddressesOf, serviceKind, serviceOf } from "#kinds/declared/network/service.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { findObject } from "#kinds/plan-object.ts";
@@ -47,7 +47,7 @@ export async function summarizeServices({ view, principal, nowMs, turns }: Readi
     const partsOf = indexes.getOrInsertComputed(service.metadata.project, (project) =>
       indexServiceParts(view, project, { nowMs, withEnded: false }),
     );
-    return summarize(service, partsOf(service));
+    return summarize(view, service, partsOf(service));
   });
   const fitting = readPage(summaries, wanted, {
     nameOf: pageNameOf,
@@ -56,11 +56,15 @@ export async function summarizeServices({ view, principal, nowMs, turns }: Readi
   return { services: fitting.items, nextPageToken: fitting.nextToken || page.nextToken };
 }
 
-function summarize(service: ObjectOf<Service>, { routes, groups, vms, problems }: ServiceParts): ServiceSummary {
+function summarize(
+  view: StoreView,
+  service: ObjectOf<Service>,
+  { routes, groups, vms, problems }: ServiceParts,
+): ServiceSummary {
   const { project, name } = service.metadata;
   const namesOf = (objects: readonly ObjectOf[]) =>
     objects.slice(0, MAXIMUM_NAMES).map(({ metadata }) => metadata.name);
-  const urls = routes.filter(({ spec }) => !spec.disabled).map(({ spec }) => urlOf(spec));
+  const urls = routes.filter(({ spec }) => !spec.disabled).map(({ spec }) => urlOf(spec, urlPortOf(view, spec)));
   const singleVms = vms.filter(({ intent }) => intent.owner === undefined);
   const releases = [...groups.flatMap(releaseOfGroup), ...singleVms.map(releaseOfVm)];
   const [lastRelease] = releases.toSorted((one, other) => timeFromMessage(other.time) - timeFromMessage(one.time));

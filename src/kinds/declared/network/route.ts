@@ -31,6 +31,7 @@ import {
 
 const DEFAULT_TIMEOUT_MS = 60_000;
 const DEFAULT_SAMPLING = "1%";
+const DEFAULT_PORTS = { http: 80, https: 443 } as const;
 
 export const routeKind: Kind<Route> = defineKind({
   name: "route",
@@ -166,7 +167,7 @@ export const routeKind: Kind<Route> = defineKind({
   withoutClaims: (spec) => ({ ...spec, disabled: true }),
   status: statusOf,
   columns: [
-    { title: "URL", text: ({ spec }) => urlOf(spec) },
+    { title: "URL", text: ({ spec, status }) => urlOf(spec, status?.urlPort) },
     {
       title: "Service",
       text: ({ spec }) => spec.redirect || `${spec.service}${spec.port === 0 ? "" : `:${spec.port}`}`,
@@ -232,8 +233,23 @@ function entranceOf({ metadata: { id, project, name }, spec, assigned }: ObjectO
   };
 }
 
-export function urlOf(spec: RouteSpec): string {
-  return `${schemesOf(spec).at(-1)}://${spec.host}${spec.path}`;
+/** @param port the result of `urlPortOf` */
+export function urlOf(spec: RouteSpec, port: number | undefined): string {
+  return `${urlSchemeOf(spec)}://${spec.host}${port ? `:${port}` : ""}${spec.path}`;
+}
+
+/** Returns 0 if the URL needs no port. If the nodes have different ones, any of them works, and it takes the lowest. */
+export function urlPortOf(view: Pick<KindView, "nodes">, spec: RouteSpec): number {
+  // Clients call the load balancer, whose port the cluster does not know.
+  if (spec.trustedProxies.length > 0) return 0;
+  const scheme = urlSchemeOf(spec);
+  const listeners = view.nodes().flatMap(({ removed, routeListeners }) => (removed ? [] : routeListeners));
+  const ports = listeners.filter((each) => each.scheme === scheme).map(({ port }) => port);
+  return ports.length === 0 || ports.includes(DEFAULT_PORTS[scheme]) ? 0 : Math.min(...ports);
+}
+
+function urlSchemeOf({ certificate }: RouteSpec): RouteListener["scheme"] {
+  return certificate === "" ? "http" : "https";
 }
 
 /** Returns the listeners of the nodes at which the route answers. */
@@ -292,7 +308,8 @@ function statusOf(route: ObjectOf<Route>, view: KindView, nowMs: number) {
   const certificate = findCertificate(view, route);
   const states = hostsOf(route.spec).map((host) => (certificate ? stateForHost(certificate, host, nowMs) : ""));
   const certificateState = states.includes("pending") ? "pending" : (states[0] ?? "");
-  if (route.spec.redirect !== "") return { certificateState };
+  const urlPort = urlPortOf(view, route.spec);
+  if (route.spec.redirect !== "") return { certificateState, urlPort };
   const object = findService(view, route);
   const service = serviceOf(object);
   const network = findNetwork(view, route.metadata.project, object.spec.network);
@@ -311,6 +328,7 @@ function statusOf(route: ObjectOf<Route>, view: KindView, nowMs: number) {
     refusingCount: selected.length - allowed.length,
     servingCount: allowed.filter((vm) => whyNotServing(service, vm) === "").length,
     certificateState,
+    urlPort,
   };
 }
 

@@ -25,7 +25,7 @@ export function RouteDetails({ route: { metadata, spec, status } }: { readonly r
   return (
     <Section title="Requests">
       <Warnings of={inspected.value?.slice(0, SHOWN_PROBLEMS) ?? []} isFailure />
-      <Addresses urls={[urlOf(spec)]} />
+      <Addresses urls={[urlOf(spec, status?.urlPort)]} />
       <p>
         The service <Link href={objectPath(serviceKind, spec.service)}>{spec.service}</Link> has their charts, and says
         which VMs answer them. <Link href={tracesPath("route", metadata?.name ?? "")}>Show their traces</Link>
