@@ -4,6 +4,7 @@ import { BlixardError } from "#base/errors.ts";
 import { NotifierService } from "#gen/api/blixard/v1/notifier_pb.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { RestartPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
+import { textOf } from "#notifier/message-text.ts";
 import type { FailureKind, SendOutcome } from "#notifier/messenger.ts";
 import { CONTROL_ROLE } from "#store/writes/leadership.ts";
 import { SIGNING_KEY } from "#test/support/receivers.ts";
@@ -212,6 +213,25 @@ scenario("one server reports a lost quorum, and its end even after a restart", N
   await scene.pass(QUIET_MS);
   assert.deepEqual(ops.notices(), ["+no_quorum", "-no_quorum"]);
   assert.equal(ops.messages()[1]?.message.notices[0]?.openedId, ops.messages()[0]?.message.id);
+});
+
+scenario("one server reports an alarm of the store with its member and what to do, and then its end", async (scene) => {
+  const ops = await createNotifier(scene);
+  scene.cluster.storeMembers.push({
+    ...{ memberId: "a1", name: "etcd-1", nodeId: undefined, version: "3.5.16", reportTimeMs: undefined },
+    ...{ raftTerm: 1n, raftIndex: 1n, raftAppliedIndex: 1n, databaseSizeBytes: 0n },
+    ...{ leader: true, learner: false, healthy: false, alarms: ["NOSPACE"] },
+  });
+  await scene.pass(30_000);
+  const { headline, lines, link } = textOf(ops.messages()[0]?.message ?? assert.fail("no message"), "");
+  assert.match(headline, /The store cannot be written/);
+  assert.match(lines.join("\n"), /etcd-1: NOSPACE[^]*Free space on the disks/);
+  assert.match(link, /\/cluster$/);
+  await scene.pass(QUIET_MS);
+  assert.deepEqual(ops.notices(), ["+store_alarm"]);
+  scene.cluster.storeMembers.pop();
+  await scene.pass(QUIET_MS);
+  assert.deepEqual(ops.notices(), ["+store_alarm", "-store_alarm"]);
 });
 
 scenario("a server that has only lost the store leaves the report to the leader", NOTICING, async (scene) => {

@@ -76,6 +76,7 @@ export interface SimulatedCluster {
   readonly targets: SimulatedTargets;
   readonly authority: SimulatedAuthority;
   readonly receivers: Surroundings["receivers"];
+  readonly storeMembers: Surroundings["storeMembers"];
   readonly machines: readonly SimulatedMachine[];
   readonly store: ClusterStore;
   /** The store has gone back to a snapshot, so it has forgotten requests that it had confirmed. */
@@ -169,6 +170,7 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
       },
     },
     receivers: { attempts: [], answer: () => ({ kind: "sent" }) },
+    storeMembers: [],
     firstServers: serverIds.map((id) => `${id}:${API_PORT}`),
     telemetry: options.telemetry,
     reportsBrokenWatches: options.reportsBrokenWatches,
@@ -206,6 +208,7 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
     targets: surroundings.targets,
     authority: surroundings.authority,
     receivers: surroundings.receivers,
+    storeMembers: surroundings.storeMembers,
     machines,
     get store() {
       return store;

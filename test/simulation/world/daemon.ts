@@ -3,7 +3,7 @@
  * is simulated: the store, connections, the hypervisor, images, backup targets and the ACME server.
  */
 import type { Socket } from "node:net";
-import type { ServerPorts } from "#api/ports.ts";
+import type { ConsensusMember, ServerPorts } from "#api/ports.ts";
 import { BlixardError } from "#base/errors.ts";
 import { parseConfig } from "#config/config.ts";
 import { type NodeHost, startAgent, type StartedAgent } from "#daemon/agent/start-agent.ts";
@@ -54,6 +54,8 @@ export interface Surroundings {
   readonly targets: SimulatedTargets;
   readonly authority: SimulatedAuthority;
   readonly receivers: SimulatedReceivers;
+  /** The members of the store, as servers see them. A story adds one to give it an alarm. */
+  readonly storeMembers: ConsensusMember[];
   /** See `RemoteStoreOptions`. */
   readonly reportsBrokenWatches?: boolean | undefined;
   /** An agent learns these addresses when it joins. */
@@ -126,7 +128,7 @@ export async function startDaemon(
   if (machine.isServer) {
     const store = createRemoteStore({ ...surroundings, process });
     const acmeIssuer = createSimulatedIssuer(surroundings.authority, clock);
-    const options = await connectServer(environment, store, machine.keyFile, {
+    const options = await connectServer(environment, store, surroundings.storeMembers, machine.keyFile, {
       ...parts,
       acmeIssuer,
       messenger: createSimulatedMessenger(surroundings.receivers, machine.id, clock),
@@ -229,6 +231,7 @@ function createEnvironment(
 async function connectServer(
   environment: StartEnvironment,
   raw: KeyValueStore,
+  storeMembers: readonly ConsensusMember[],
   keyFile: OwnKeyFile,
   parts: Pick<ServerOptions, "link" | "images" | "archive" | "acmeIssuer" | "messenger" | "quorumMemo">,
 ): Promise<ServerOptions> {
@@ -238,7 +241,7 @@ async function connectServer(
   await ensureCluster(store, CLUSTER);
   const cache = createWatchCache({ store, clock, random, tasks: telemetry.tasks, logger: telemetry.logger });
   await cache.start();
-  const members: ServerPorts["consensus"] = { kind: "external", members: async () => [] };
+  const members: ServerPorts["consensus"] = { kind: "external", members: async () => storeMembers };
   const fingerprint = (): string => "A".repeat(43);
   const fingerprints = { authorityFingerprint: fingerprint, serverFingerprint: fingerprint };
   const access = createServerAccess(environment, { store, cache }, fingerprints);
