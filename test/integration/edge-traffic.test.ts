@@ -11,11 +11,12 @@ import { Client, credentials, type handleUnaryCall, Server, ServerCredentials } 
 import * as metrics from "#gen/telemetry/metrics.ts";
 import { succeeds } from "#base/waiting.ts";
 import type { NetworkRoute } from "#model/network/network.ts";
-import { readInformation } from "#network/haproxy/runtime-socket.ts";
+import { readInformation, readStatistics, type StatisticsRow } from "#network/haproxy/runtime-socket.ts";
 import { samplingLimit } from "#network/proxy/plan-telemetry.ts";
 import { failureSpanLimit } from "#network/traffic/request-spans.ts";
 import { SLOW_REQUEST_MS } from "#model/telemetry/trace-search.ts";
 import { histogramLimits } from "#network/traffic/tally.ts";
+import { endProcess } from "#process/kill-ladder.ts";
 import type { EdgeSpan } from "#telemetry/guest-port.ts";
 import type { MetricDescriptor } from "#telemetry/port.ts";
 import { skipWithoutRoot } from "#test/support/capability.ts";
@@ -328,6 +329,24 @@ describe("under load and through restarts, the signals", { skip }, () => {
       [points.reduce((sum, { answered }) => sum + answered, 0), members[0]?.recent.answered],
       [1002, 1002],
     );
+  });
+
+  test("keep the records of a proxy that crashes without a daemon, and count the requests that it had open", async () => {
+    const vm = await addService("crash");
+    const held = Promise.allSettled([get("http://crash.test/hold"), get("http://crash.test/hold")]);
+    await waitFor("the requests", () => vm.held.length === 2);
+    await expectCounts(metrics.edgeRequestActive, "crash", { "crash-1": 2 });
+    await restartDaemon(async () => {
+      await flood("http://crash.test/", 100);
+      // HAProxy writes the record after the answer, and before the request leaves its counters.
+      const { socketPath } = scene.newest();
+      const isOpen = ({ svname, scur }: StatisticsRow) => svname === "crash-1" && scur === "2";
+      await waitFor("their records", async () => (await readStatistics(socketPath)).some(isOpen));
+      await Promise.all(scene.proxy.processes().map(({ identity }) => endProcess(identity, { graceMs: 0 })));
+      await held;
+    });
+    await expectCounts(metrics.edgeRequests, "crash", { "answered crash-1": 100 });
+    await expectCounts(metrics.edgeRecordDrops, undefined, { proxy_ended: 2 });
   });
 
   test("never hold up requests while nobody reads them, and count what did not fit", async () => {

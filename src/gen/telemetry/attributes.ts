@@ -27,7 +27,7 @@ export const attributes = {
   "blixard.edge.request.result": { type: "string", brief: "What became of a request to a route.", values: ["answered","failed","timeout","unreachable","broken","abandoned","refused","unserved"] },
   "blixard.edge.connection.failure": { type: "string", brief: "Why no VM got a connection to a published TCP port.", values: ["refused","unreachable"] },
   "blixard.edge.unrouted.reason": { type: "string", brief: "Why a request went to no service.", values: ["no_route","redirect","no_certificate","challenge","invalid","crowded","handshake"] },
-  "blixard.edge.drop.reason": { type: "string", brief: "Why a request is missing in the signals of the edge.", values: ["overflow","unknown_service","malformed","span"] },
+  "blixard.edge.drop.reason": { type: "string", brief: "Why a request is missing in the signals of the edge.", values: ["overflow","proxy_ended","unknown_service","malformed","span"] },
   "blixard.grpc.rejection_reason": { type: "string", brief: "Why a call was refused before its handler ran.", values: ["auth","rate_limit","overload","invalid","shutting_down"] },
   "blixard.grpc.listener": { type: "string", brief: "Listener that received the call.", values: ["unix","tcp"] },
   "blixard.image.name": { type: "string", brief: "Name of the image." },

@@ -291,14 +291,14 @@ export const edgeUnroutedRequests = {
   },
 } as const;
 
-/** Requests that are missing in the metrics or spans of the edge. Their clients were not affected. */
+/** Requests that are missing in the metrics or spans of the edge. Only for the reason `proxy_ended` were their clients affected. */
 export const edgeRecordDrops = {
   name: "blixard.edge.record.drops",
   prometheusName: "blixard_edge_record_drops_total",
   instrument: "counter",
   unit: "{request}",
   valueType: "int",
-  brief: "Requests that are missing in the metrics or spans of the edge. Their clients were not affected.",
+  brief: "Requests that are missing in the metrics or spans of the edge. Only for the reason `proxy_ended` were their clients affected.",
   attributes: {
     "blixard.edge.drop.reason": { type: "string", requirement: "required", values: attributes["blixard.edge.drop.reason"].values },
   },

@@ -10,17 +10,12 @@
 import { randomUUID } from "node:crypto";
 import { type FileHandle, open, readdir, readlink } from "node:fs/promises";
 import * as z from "zod/mini";
-import { BlixardError, unlessThrown } from "#base/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { pathOfDescriptor } from "#process/child-listener.ts";
 import { findTool } from "#process/find-tool.ts";
 import { isAlive, type ProcessIdentity } from "#process/identity.ts";
-import {
-  findKeptProcess,
-  removeKeptProcess,
-  replaceNote,
-  startKeptProcess,
-  waitForGreeting,
-} from "#process/keeper/kept-process.ts";
+import { findKeptProcess, replaceNote } from "#process/keeper/kept-process.ts";
+import { removeSleeper, startSleeper } from "#process/keeper/sleeper.ts";
 import type { NetworkHost, NetworkTools } from "./network-tools.ts";
 
 export interface KeptNamespace extends NetworkTools {
@@ -44,14 +39,11 @@ const noteSchema = z.object({ id: z.string(), inode: z.number() });
 
 type NamespaceNote = z.output<typeof noteSchema>;
 
-/** The two processes take 0.2 MiB. `sleep` alone would take half, but would outlast a run directory that is deleted. */
-const HOLD = 'echo; exec >/dev/null 2>&1; while sleep 10 && [ -e "$1" ]; do :; done';
-
 /** Undefined: no earlier daemon has left one. */
 export async function findNamespace(options: KeptNamespaceOptions): Promise<KeptNamespace | undefined> {
   const found = findKeptProcess(options.recordPath, noteSchema);
   const namespace = found && (await enterNamespace(found.identity, found.note, options));
-  if (namespace === undefined) await removeHolder(options);
+  if (namespace === undefined) await removeSleeper(options.recordPath);
   return namespace;
 }
 
@@ -126,31 +118,19 @@ function toNamespace(
     },
     letGo: close,
     async remove() {
-      await removeHolder(options);
+      await removeSleeper(options.recordPath);
       await close();
     },
   };
 }
 
-async function removeHolder({ recordPath }: KeptNamespaceOptions): Promise<void> {
-  const holder = findKeptProcess(recordPath, z.unknown())?.identity;
-  // It leads a process group, which includes its `sleep`.
-  if (holder !== undefined && isAlive(holder)) unlessThrown(() => process.kill(-holder.pid, "SIGKILL"));
-  await removeKeptProcess(recordPath, { graceMs: 0 });
-}
-
 /** Resolves when the process is in the namespace. @param enter the command that puts it there */
-async function startHolder(
-  [command = "", ...enter]: readonly string[],
+function startHolder(
+  enter: readonly string[],
   { recordPath, tools }: KeptNamespaceOptions,
   note?: NamespaceNote,
 ): Promise<ProcessIdentity> {
-  const unprivileged = [findTool("setpriv", tools), "--no-new-privs", "--bounding-set=-all", "--inh-caps=-all", "--"];
-  const args = [...enter, "--", ...unprivileged, findTool("sh", tools), "-c", HOLD, "blixard-namespace", recordPath];
-  const child = await startKeptProcess(recordPath, { command, args, cwd: "/", stdout: "pipe" }, note);
-  if (await waitForGreeting(child)) return child.identity;
-  await child.exited;
-  throw new BlixardError("TOOL_FAILED", `cannot create a network namespace: ${child.stderrTail().trim()}`);
+  return startSleeper({ recordPath, tools, subject: "namespace", enter, note });
 }
 
 async function findProcessesIn(inode: number): Promise<readonly number[]> {

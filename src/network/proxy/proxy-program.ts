@@ -23,6 +23,7 @@ import {
   type StartProcess,
 } from "#process/keeper/kept-program.ts";
 import { findServing, makeProgramDirectory, readProcesses, removeProgram } from "#process/keeper/program-directory.ts";
+import { findSleeper, removeSleeper, startSleeper } from "#process/keeper/sleeper.ts";
 import { endProcess } from "#process/kill-ladder.ts";
 import type { Logger } from "#telemetry/port.ts";
 import { probeHaproxy, startHaproxy } from "../haproxy/haproxy-program.ts";
@@ -149,7 +150,19 @@ export class ProxyProgram {
     await Promise.all(this.processes().map((process) => this.#end(process)));
     this.#kept = undefined;
     this.#known.clear();
+    await removeSleeper(this.#pipeHolderPath);
     await removeProgram(this.#dir, 0);
+  }
+
+  get #pipeHolderPath(): string {
+    return join(this.#dir, "pipe-holder");
+  }
+
+  /** The kernel empties a pipe that nobody has open, as after a crash of the proxy while no daemon reads. */
+  async #holdPipe(fd: number): Promise<void> {
+    const recordPath = this.#pipeHolderPath;
+    if (findSleeper(recordPath) !== undefined) return;
+    await startSleeper({ recordPath, tools: this.#options.tools, subject: "pipe", descriptors: [fd] });
   }
 
   #findServing(): ProgramProcess | undefined {
@@ -216,6 +229,7 @@ export class ProxyProgram {
       previous: previous ?? this.#replaced().findLast((process) => process.keepsSockets()),
     };
     using records = await this.#options.openRecords();
+    await this.#holdPipe(records.fd);
     const hostNetwork = openSync("/proc/self/ns/net", "r");
     try {
       const startWith = (status: number) =>

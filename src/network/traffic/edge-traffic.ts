@@ -68,13 +68,7 @@ export function createEdgeTraffic(options: EdgeTrafficOptions): EdgeTraffic {
   const spans = createRequestSpans({ ...options, tasks, onDropped: (count) => onDropped("span", count) });
   const members = createMemberRequests(options.memberCounts, spans);
   const requests = createRequestCounter({ metrics, tallies, members, onDropped });
-  const counters = createProcessCounters({
-    ...options,
-    metrics,
-    tallies,
-    members,
-    onOverflow: (count) => onDropped("overflow", count),
-  });
+  const counters = createProcessCounters({ ...options, metrics, tallies, members, onDropped });
   const task = { name: "edge_traffic", warning: "cannot count the traffic of the proxy", clock } as const;
   const wake = createWakeSignal(clock);
   let reader: Repetition | undefined;

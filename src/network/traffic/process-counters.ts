@@ -19,6 +19,7 @@ import { RECENT_TRAFFIC_MS, type TrafficFigure, trafficFigures } from "#model/ne
 import type { Metrics } from "#telemetry/port.ts";
 import { readInformation, readStatistics, type StatisticsRow } from "../haproxy/runtime-socket.ts";
 import { type BackendName, frontendNameOf, parseBackendName, vmIdOfServer } from "../proxy/proxy-names.ts";
+import type { DropReason } from "./count-requests.ts";
 import type { MemberRequests } from "./member-requests.ts";
 import { ringsOf, type ServiceTallies } from "./service-tallies.ts";
 import type { KeptCounter, LevelMetric, Tally } from "./tally.ts";
@@ -47,7 +48,7 @@ export interface ProcessCountersOptions {
   readonly tallies: ServiceTallies;
   readonly members: MemberRequests;
   readonly processes: () => readonly CountingProcess[];
-  readonly onOverflow: (count: number) => void;
+  readonly onDropped: (reason: DropReason, count: number) => void;
 }
 
 /** A change is added to a counter, and perhaps to the history. */
@@ -78,8 +79,14 @@ const broken: Target = {
 
 const ANSWER_TIMEOUT_MS = 3000;
 
+function countOpenRequests(rows: readonly StatisticsRow[]): number {
+  const isOfRoutes = ({ pxname = "", svname }: StatisticsRow): boolean =>
+    svname === "BACKEND" && (parseBackendName(pxname)?.protocol ?? "tcp") !== "tcp";
+  return rows.filter(isOfRoutes).reduce((sum, { scur }) => sum + (Number(scur) || 0), 0);
+}
+
 export function createProcessCounters(options: ProcessCountersOptions) {
-  const { clock, metrics, tallies, members: ofMembers, processes, onOverflow } = options;
+  const { clock, metrics, tallies, members: ofMembers, processes, onDropped } = options;
   const readings = new Map<string, Readings[string]>();
   /** The last daemon stopped at this time, and the next reading has all that came since then. */
   let unreadSinceMs: number | undefined;
@@ -88,7 +95,7 @@ export function createProcessCounters(options: ProcessCountersOptions) {
   function count(id: string, rows: readonly StatisticsRow[], droppedRecords: number, levels: Levels): void {
     const last = readings.get(id) ?? {};
     const earlier = last === "unknown" ? {} : last;
-    const totals: Record<string, number> = { droppedRecords };
+    const totals: Record<string, number> = { droppedRecords, openRequests: countOpenRequests(rows) };
 
     function changesOf(row: StatisticsRow): Changes {
       const name = `${row["pxname"]} ${row["svname"]}`;
@@ -110,7 +117,7 @@ export function createProcessCounters(options: ProcessCountersOptions) {
       return (totals[key] = countWaiting(earlier[key] ?? 0, changesOf(row), Number(row["scur"]) || 0));
     }
 
-    onOverflow(droppedRecords - (earlier["droppedRecords"] ?? 0));
+    onDropped("overflow", droppedRecords - (earlier["droppedRecords"] ?? 0));
     const frontends = rows.filter(({ svname }) => svname === "FRONTEND");
     countRefusals(new Map(frontends.map((row) => [row["pxname"] ?? "", changesOf(row)])));
     const ofBackends = rows.filter(({ svname }) => svname !== "FRONTEND");
@@ -200,6 +207,8 @@ export function createProcessCounters(options: ProcessCountersOptions) {
     /** Call it before this daemon starts a process. */
     adopt(saved: Readings | undefined, saveTimeMs: number | undefined): void {
       unreadSinceMs = saveTimeMs;
+      // Some of them may have ended since.
+      for (const [id, totals] of Object.entries(saved ?? {})) readings.set(id, totals);
       for (const { id } of processes()) readings.set(id, saved === undefined ? "unknown" : (saved[id] ?? {}));
     },
     readLast: (process: CountingProcess) => read([process]),
@@ -212,7 +221,12 @@ export function createProcessCounters(options: ProcessCountersOptions) {
       }
       ofMembers.setWaiting(levels.waiting);
       const living = new Set(processes().map(({ id }) => id));
-      for (const id of readings.keys()) if (!living.has(id)) readings.delete(id);
+      for (const [id, last] of readings) {
+        if (living.has(id)) continue;
+        // A request gets its record only when it ends. After a crash, the last reading is the best figure there is.
+        if (last !== "unknown") onDropped("proxy_ended", last["openRequests"] ?? 0);
+        readings.delete(id);
+      }
     },
     save: (): Readings => Object.fromEntries(readings),
   };

@@ -2,6 +2,10 @@
  * The named pipe through which all processes of the proxy send their records. The kernel keeps its content while a
  * process has it open, so a daemon that restarts reads each record exactly once. The proxy never waits for a full pipe:
  * it drops the record, and counts that.
+ *
+ * HAProxy also drops and counts a record if another of its threads keeps the descriptor during 200 attempts, as when the
+ * kernel suspends that thread. No setting gives each thread a descriptor of its own. A ring or a datagram socket has no
+ * such lock, but would lose more: the first when the proxy crashes, the second while the daemon is down.
  */
 import { addAbortListener } from "node:events";
 import { closeSync, constants, existsSync, openSync, readSync } from "node:fs";

@@ -46,7 +46,8 @@ groups:
         brief: Why a request is missing in the signals of the edge.
         type:
           members:
-            - { id: overflow, value: overflow, brief: "The daemon did not read for so long that the pipe from the proxy was full.", stability: development }
+            - { id: overflow, value: overflow, brief: "The proxy could not write its record, because the pipe to the daemon was full or, rarely, another thread was writing.", stability: development }
+            - { id: proxy_ended, value: proxy_ended, brief: "It was open when a process of the proxy crashed or was ended. For a crash, this is an estimate from the last reading.", stability: development }
             - { id: unknown_service, value: unknown_service, brief: "Its service had left the proxy when it ended.", stability: development }
             - { id: malformed, value: malformed, brief: "The daemon could not read the proxy's record of it.", stability: development }
             - { id: span, value: span, brief: "It was counted, but the node could not take its span.", stability: development }
@@ -161,7 +162,7 @@ groups:
     type: metric
     metric_name: blixard.edge.record.drops
     stability: development
-    brief: Requests that are missing in the metrics or spans of the edge. Their clients were not affected.
+    brief: Requests that are missing in the metrics or spans of the edge. Only for the reason `proxy_ended` were their clients affected.
     instrument: counter
     unit: "{request}"
     attributes:
