@@ -3,6 +3,7 @@ import { DEMO_IMAGE_DIR, packagePath } from "#config/paths.ts";
 import { copyPortsOf } from "#config/schema.ts";
 import { join, resolve } from "node:path";
 import { createEgressGuard, type EgressGuard } from "#network/egress/egress-guard.ts";
+import { removeKillSwitch } from "#network/egress/kill-switch.ts";
 import type { NetworkPlane, NetworkSupport } from "#network/network-plane.ts";
 import { readUptimeSeconds } from "#process/identity.ts";
 import { copyResolver, RESOLVER_REFRESH_MS } from "#process/jail/resolver-copy.ts";
@@ -36,6 +37,8 @@ export async function startRuntime(environment: StartEnvironment, lifecycle: Lif
     ? undefined
     : createEgressGuard({ ...environment, metrics: environment.telemetry.metrics, runDir });
   lifecycle.started("egress guard", () => egressGuard?.stop(), STOP_TIMEOUT_MS);
+  // Nobody would restore the rules for which the switch of an earlier daemon waits.
+  if (egressGuard === undefined) await removeKillSwitch(runDir);
   keepResolverCopy(environment, lifecycle);
   const networks = await createNetworks(environment, egressGuard);
   const runtime = createRuntime(environment, networks, egressGuard);

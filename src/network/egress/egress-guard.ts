@@ -30,7 +30,7 @@ import { runCommand, type RunResult } from "#process/run.ts";
 import { readHostResolver } from "../names/host-resolver.ts";
 import type { ProgramHost } from "../program-host.ts";
 import { keepForwarder } from "./keep-forwarder.ts";
-import { keepKillSwitch } from "./kill-switch.ts";
+import { keepKillSwitch, removeKillSwitch } from "./kill-switch.ts";
 import { EGRESS_TABLE, planEgressRules, planLastResort } from "./plan-egress-rules.ts";
 import { watchFlushes } from "./watch-flushes.ts";
 
@@ -215,7 +215,7 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
       stopped.abort();
       observed?.[Symbol.dispose]();
       await Promise.all([flushes.stop(), killSwitch.release(), forwarder.release()]);
-      if (hasHeardFromCluster && programs.size === 0) await Promise.all([killSwitch.remove(), forwarder.remove()]);
+      if (hasHeardFromCluster && programs.size === 0) await Promise.all([removeKillSwitch(runDir), forwarder.remove()]);
     },
   };
 }

@@ -27,17 +27,22 @@ export interface KillSwitch {
   waitUntilReady(signal: AbortSignal): Promise<void>;
   /** The process goes on. */
   release(): Promise<void>;
-  /** Ends the process, also that of an earlier daemon. Call `release` first. */
-  remove(): Promise<void>;
 }
 
 /** A kept process has no stdin. The folder shows in `ps` to which node it belongs. */
 const READ_COMMANDS = 'exec "$0" --interactive --includepath "$1" <&3';
 
+const programDirOf = (runDir: string): string => join(runDir, "kill-switch", "program");
+
+/** Ends the process, also that of an earlier daemon. Nobody may keep it. Idempotent. @throws BlixardError TOOL_FAILED */
+export function removeKillSwitch(runDir: string): Promise<void> {
+  return removeProgram(programDirOf(runDir), 0);
+}
+
 /** @param suffix part of the name of this node's table */
 export function keepKillSwitch(host: ProgramHost, suffix: string): KillSwitch {
   const { runDir, tools } = host;
-  const dir = join(runDir, "kill-switch", "program");
+  const dir = programDirOf(runDir);
   const commands = planKillSwitch(suffix);
   let kept: KeptProgram | undefined;
 
@@ -90,6 +95,5 @@ export function keepKillSwitch(host: ProgramHost, suffix: string): KillSwitch {
       });
     },
     release: async () => kept?.release(),
-    remove: () => removeProgram(dir, 0),
   };
 }
