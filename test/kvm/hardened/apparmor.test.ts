@@ -56,6 +56,8 @@ test("a guest with a disk serves a route from an encrypted network with egress, 
   for (const program of ["etcd", "qemu-system-x86", "dnsmasq", "slirp4netns", "haproxy"])
     assert.match(processes, new RegExp(`^blixard \\(enforce\\) +${program}$`, "m"));
   assert.equal(await readDenials(), earlierDenials);
+  // This host has a newer nft than the other tests of egress.
+  assert.doesNotMatch(await host.run("journalctl --boot --unit=blixard --output=cat"), /cannot watch the firewall/);
 });
 
 test("if the host's owner has disabled the profile, the doctor names that as the cause, and its fix works", async (context) => {
