@@ -20,7 +20,7 @@ import { withCommandsIn } from "#model/project.ts";
 import { needsStop } from "#model/vm/vm-intent.ts";
 import { differingSettings, findRootChange } from "#model/vm/vm-update.ts";
 import { creationOf, statusWithHistory } from "#model/vm/vm-history.ts";
-import { areVolumesSettled, effectiveSpecOf, isOwn, volumeDisksOf, warningsOf } from "#disks/rules/vm-volumes.ts";
+import { areVolumesSettled, effectiveSpecOf, isOwn, volumesOf, warningsOf } from "#disks/rules/vm-volumes.ts";
 import { timeToMessage, traceCodec } from "./common-codec.ts";
 import { desiredVmStateCodec } from "./enum-codec.ts";
 import { vmSpecToReply } from "./vm-spec-codec.ts";
@@ -72,7 +72,7 @@ export function listedVmToMessage(vm: Vm): VmMessage {
     diskCopy: diskCopy && diskCopyToMessage(diskCopy),
     nextDiskCopy: nextDiskCopy?.state === "copying" ? diskCopyToMessage(nextDiskCopy) : undefined,
     olderDisks: olderDisksOf(placement).map(diskSetMapping.toWire),
-    volumes: volumeDisksOf(effective)
+    volumes: volumesOf(vm)
       .filter((disk) => !isOwn(disk))
       .map(({ volume, ...disk }) => volumeToMessage({ ...disk, ...volume })),
     effectiveDiskCopies: effective.diskCopies,
@@ -125,8 +125,8 @@ export function estimateVmBytes({ intent, placement, status }: Vm): number {
   for (const { path } of spec.files) bytes += 12 + 3 * path.length;
   bytes += spec.cpu.length + (spec.programs.length === 0 ? 0 : 3 * JSON.stringify(spec.programs).length);
   bytes += spec.commandLine.length + spec.hostname.length + spec.disks.length * 40 + status.publishedPorts.length * 40;
-  for (const { path = "", volume } of effectiveSpecOf({ intent, placement }).disks)
-    bytes += 2 * path.length + (volume === undefined ? 0 : 100);
+  for (const { path = "" } of volumesOf({ intent, placement }))
+    bytes += 2 * path.length + 100;
   for (const key of spec.sshKeys) bytes += 4 + 3 * key.length;
   for (const [key, value] of Object.entries(spec.labels)) bytes += 8 + key.length + 3 * value.length;
   bytes += 3 * (status.message.length + (status.lastExit?.detail.length ?? 0));

@@ -12,7 +12,7 @@ import { disksToReturnTo } from "../rules/vm-disk-sets.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { VmMove, VmPlacement } from "#model/vm/vm-placement.ts";
-import { effectiveSpecOf, findVolumeReport, hasArrived, isOwn, volumesOf } from "../rules/vm-volumes.ts";
+import { effectiveSpecOf, findVolumeReport, hasArrived, isMissing, isOwn, type VolumeDisk, volumesOf } from "../rules/vm-volumes.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { type PlacementWrite, recordsOf, versionedVolume, type VolumeWrite } from "#store/writes/placement-write.ts";
@@ -43,17 +43,22 @@ export function planGoingBack(
  * Older disks give a released volume other content, so its file needs another ID. A node that returns with the earlier
  * file would otherwise count as a copy.
  */
-export function renewReleasedFiles(view: StoreView, placement: VmPlacement, timeMs: number): Attachments {
+export function renewReleasedFiles(view: StoreView, placement: VmPlacement, older: DiskSet, timeMs: number): Attachments {
   const cause = { reason: "its VM went back to older disks", timeMs };
   const volumes: VolumeWrite[] = [];
   const disks = placement.volumes.map((disk) => {
     const volume = view.objectById(volumeKind, disk.volume.id);
-    if (disk.volume.state !== "released" || volume === undefined) return disk;
+    if (disk.volume.state !== "released" || volume === undefined || !isAffected(disk, older)) return disk;
     const next = releaseAgain(volume, disk, cause);
     volumes.push({ before: versionedVolume(view, volume), after: next.volume });
     return next.disk;
   });
   return { placement: { ...placement, volumes: disks }, volumes };
+}
+
+/** A volume is not affected by going back if neither the present disks nor the older ones have it. */
+function isAffected(disk: VolumeDisk, older: DiskSet): boolean {
+  return hasArrived(disk) && (!isMissing(disk) || older.volumeIds.includes(disk.volume.id));
 }
 
 /** A VM that cannot start from its copy returns to the disks that it has left. */
@@ -64,7 +69,7 @@ export function planReturn(view: StoreView, vm: Vm, timeMs: number): PlacementWr
   const disks = disksToReturnTo(placement, status);
   if (disks === undefined || whyNoRoom(view, vm, disks) !== undefined) return undefined;
   // A volume that has arrived since would be left behind.
-  if (volumesOf(vm).some((disk) => hasArrived(disk) && !isOwn(disk) && !disks.volumeIds.includes(disk.volume.id)))
+  if (volumesOf(vm).some((disk) => isAffected(disk, disks) && !isOwn(disk) && !disks.volumeIds.includes(disk.volume.id)))
     return undefined;
   return planGoingBack(view, placement, disks, { timeMs, trace: undefined });
 }
@@ -114,11 +119,11 @@ function requireNoGuest(view: StoreView, vm: Vm): void {
 /** A volume may go back with the other disks, but must not be left behind in the present ones, which are deleted later. */
 function checkVolumes(view: StoreView, vm: Vm, older: DiskSet): void {
   const node = view.node(vm.placement?.nodeId ?? "");
-  for (const disk of volumesOf(vm).filter(hasArrived)) {
+  for (const disk of volumesOf(vm).filter((each) => isAffected(each, older))) {
     const volume = view.objectById(volumeKind, disk.volume.id);
     const detach = `\`blixard volume detach ${disk.name} --wait\``;
     const hasFile = volume !== undefined && remainingFilesOf(view, dataOf(volume)).length > 0;
-    const getsFile = node?.alive === true && findVolumeReport(vm.status, disk) === undefined;
+    const getsFile = node?.alive === true && !isMissing(disk) && findVolumeReport(vm.status, disk) === undefined;
     // The older disks would replace a file that has the volume's present data.
     if (disk.volume.state === "released" && (hasFile || getsFile)) {
       throw conflict(vm, `volume ${disk.name} is being detached`, `${detach} waits for that.`);

@@ -1,8 +1,10 @@
 /** Takes the leader's steps by which volumes come to a VM and leave it (`disks/rules/vm-volumes.ts`). Pure. */
 import { secretIdsOf } from "#kinds/declared/secret/vm-secrets.ts";
 import {
+  completeFilesOf,
   dataOf,
   hasNodeFinished,
+  isInVmCopy,
   olderDisksWith,
   remainingFilesOf,
   sourceSetIdOn,
@@ -11,7 +13,7 @@ import {
   type VolumeUser,
   withData,
 } from "#kinds/declared/volume.ts";
-import { completeDiskCopy } from "../rules/disk-copy.ts";
+import { currentDiskCopy } from "../rules/disk-copy.ts";
 import type { DiskVolume } from "#model/vm/vm-disk.ts";
 import { isStopped, isSuspended } from "#model/vm/vm-intent.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
@@ -108,11 +110,20 @@ function planDeparture(
   if (!isLeaving(disk)) return isWanted(vm.intent, disk) ? disk : beginVolumeState(disk, "leaving", timeMs);
   const files = remainingFilesOf(view, dataOf(volume));
   // The VM's copy and its older disks protect the volume until its file has a copy of its own.
-  const isProtected = completeDiskCopy(vm.placement) !== undefined || olderDisksWith(view, user).length > 0;
+  const isProtected = isInVmCopy(user) || olderDisksWith(view, user).length > 0;
+  const kept = lacksFile(view, volume, user) ? { ...disk, volume: { ...disk.volume, isMissing: true } } : disk;
   // A node that does not answer may be destroyed.
-  if (isProtected && !files.some(({ nodeId }) => view.node(nodeId)?.alive)) return disk;
+  if (isProtected && !files.some(({ nodeId }) => view.node(nodeId)?.alive)) return kept;
   if (files.length >= volume.spec.copies) return undefined;
-  return isProtected || !hasNodeFinished(view, user) ? disk : undefined;
+  return isProtected || !hasNodeFinished(view, user) ? kept : undefined;
+}
+
+/** The VM's node has found no usable disk to make the file from, and no copy is left from which another node could. */
+function lacksFile(view: StoreView, volume: VolumeObject, user: VolumeUser): boolean {
+  const { placement } = user.vm;
+  const node = view.node(placement?.nodeId ?? "");
+  if (node?.alive !== true || node.removed || currentDiskCopy(placement) !== undefined) return false;
+  return hasNodeFinished(view, user) && !completeFilesOf(dataOf(volume)).some(({ nodeId }) => nodeId === node.id);
 }
 
 /** A guest that continues from its saved memory would not notice that a disk has grown. */

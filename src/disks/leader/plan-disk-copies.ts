@@ -21,7 +21,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { pendingOf, placementSnapshot } from "#control/scheduler/placement-snapshot.ts";
 import { damageOf } from "#control/scheduler/plan-moves.ts";
 import { createPlacementPlanner, type PlacementPlanner } from "#control/scheduler/plan-placements.ts";
-import { effectiveSpecOf, findVolumeReport, isSettled, type VolumeDisk, volumesOf } from "../rules/vm-volumes.ts";
+import { effectiveSpecOf, findVolumeReport, isMissing, isSettled, type VolumeDisk, volumesOf } from "../rules/vm-volumes.ts";
 
 export interface DiskCopyPlan {
   /** A copy is refused if no node is suitable. It ends if it is damaged, or if its node cannot keep it. */
@@ -115,10 +115,11 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
 }
 
 /**
- * The guest does not let the volume go, or no node that has its file answers. That can last for days, in which the VM
- * needs a copy.
+ * The guest does not let the volume go, only older disks have it, or no node that has its file answers. That can last for
+ * days, in which the VM needs a copy.
  */
 function isStuck(view: StoreView, { status }: Vm, disk: VolumeDisk): boolean {
+  if (isMissing(disk)) return true;
   if (disk.volume.state === "leaving") return findVolumeReport(status, disk)?.isDone === false;
   const volume = view.objectById(volumeKind, disk.volume.id);
   if (disk.volume.state !== "waiting" || volume === undefined) return false;

@@ -76,7 +76,7 @@ export function planTrashRestore(view: StoreView, entry: TrashEntry, restore: Tr
   const vm = findVm(view, entry.intent.id, entry.intent.project);
   checkGoingBack(view, vm, set);
   requireDisksOn(view, set, answer.name);
-  const { placement, volumes } = renewReleasedFiles(view, entry.placement, restore.timeMs);
+  const { placement, volumes } = renewReleasedFiles(view, entry.placement, set, restore.timeMs);
   return { kind: "vm", answer, write: { ...planGoingBack(view, placement, set, restore), volumes } };
 }
 

@@ -24,6 +24,7 @@ import {
   retireDiskSet,
 } from "../rules/disk-set.ts";
 import { completeDiskCopy } from "../rules/disk-copy.ts";
+import { isMissing } from "../rules/vm-volumes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 
 /** Disk space of each node that nothing has reserved. A plan takes what it needs. */
@@ -75,7 +76,8 @@ function planFiles(
   const data = dataOf(volume);
   const hasRecord = (nodeId: string, id: string): boolean =>
     data.diskSets.some((set) => set.nodeId === nodeId && set.id === id);
-  const releasing = user?.disk.volume.state === "released" ? user.vm.placement?.nodeId : undefined;
+  const isReleasing = user?.disk.volume.state === "released" && !isMissing(user.disk);
+  const releasing = isReleasing ? user.vm.placement?.nodeId : undefined;
   // The VM has come to another node since, which makes the same file from its own disks.
   if (user !== undefined && releasing !== undefined && !hasRecord(releasing, user.disk.volume.nextSetId)) {
     return [...data.diskSets, releasedFileOf(user.disk, { nodeId: releasing, timeMs })];

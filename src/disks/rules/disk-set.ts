@@ -12,6 +12,7 @@
  *
  * The rule has these limits:
  *
+ * - Cases 2 and 4 spare a set with a volume that the VM's present disks lack.
  * - A VM without persistent disks has no sets. Its files end when it leaves its node.
  * - If volumes were the only persistent disks of a deleted VM, its sets expire as soon as the volumes have left them.
  * - An attach moves the volume's file into the VM's set on the same node, so it is no longer a set of its own.
@@ -90,6 +91,8 @@ export interface Successor {
   readonly wantedCopies: number;
   /** A guest has booted from it. The file of a volume needs no such test. */
   readonly isUsable: boolean;
+  /** Only older sets have these volumes of a VM. */
+  readonly missingVolumeIds?: readonly string[] | undefined;
 }
 
 /** The deletion of a VM or a volume can be undone for this long. */
@@ -115,9 +118,10 @@ export function planDeletions(
   function whyDeleted(set: DiskSet): string | undefined {
     if (set.state === "obsolete" || set.state === "receiving") return undefined;
     if (set.state === "abandoned") return "it never became complete";
-    if (set.state === "older" && hasProvedGood) return "its successor has proved good";
+    const isReplaced = !set.volumeIds.some((id) => successor.missingVolumeIds?.includes(id));
+    if (isReplaced && set.state === "older" && hasProvedGood) return "its successor has proved good";
     if (hasExpired(set)) return "it has expired";
-    return surplus.includes(set) ? "its owner has too many older sets" : undefined;
+    return isReplaced && surplus.includes(set) ? "its owner has too many older sets" : undefined;
   }
 
   return changeDiskSets(sets, (set) => {

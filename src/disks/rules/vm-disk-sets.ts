@@ -14,7 +14,7 @@ import {
 } from "./disk-set.ts";
 import type { VmDiskCopy, VmPlacement } from "#model/vm/vm-placement.ts";
 import { keptDisk } from "#model/vm/vm-spec.ts";
-import { effectiveSpecOf, hasArrived, isLeaving } from "./vm-volumes.ts";
+import { effectiveSpecOf, hasArrived, isLeaving, isMissing, volumesOf } from "./vm-volumes.ts";
 import type { Vm, VmSpec, VmStatus } from "#model/vm/vm.ts";
 
 /** A node reports this reason if it has found its copy damaged. */
@@ -39,9 +39,10 @@ export function olderDisksOf(placement: VmPlacement | undefined): readonly DiskS
 /** The live set on this node gets no more writes. */
 export function retireDisksOn(placement: VmPlacement, nodeId: string | undefined, cause: Cause): VmPlacement {
   const differs = placement.diskCopy?.state === "complete" && hasDifferences(placement.diskCopy);
+  const volumes = placement.volumes.filter((disk) => !isMissing(disk));
   return changeDisksOn(placement, nodeId, (set) => ({
     ...(differs && set.state === "current" ? enterDiskState(set, "differing", cause) : retireDiskSet(set, cause)),
-    volumeIds: arrivedVolumeIdsOf(placement),
+    volumeIds: arrivedVolumeIdsOf({ volumes }),
   }));
 }
 
@@ -70,7 +71,7 @@ export function useDiskSet(set: DiskSet, cause: Cause): DiskSet {
   };
 }
 
-function arrivedVolumeIdsOf({ volumes }: VmPlacement): readonly string[] {
+function arrivedVolumeIdsOf({ volumes }: Pick<VmPlacement, "volumes">): readonly string[] {
   return volumes.filter(hasArrived).flatMap(({ volume }) => volume.id || []);
 }
 
@@ -153,14 +154,15 @@ export function keepsFoundDisks({ diskSets }: VmPlacement, status: VmStatus | un
 export function successorOf(vm: Vm, hasGoodCopy: boolean): Successor {
   const { placement, status } = vm;
   const spec = effectiveSpecOf(vm);
-  if (!hasLastingData(spec)) return { goodCopies: 0, wantedCopies: 0, isUsable: true };
+  const missingVolumeIds = volumesOf(vm).flatMap((disk) => (isMissing(disk) ? disk.volume.id : []));
+  if (!hasLastingData(spec)) return { goodCopies: 0, wantedCopies: 0, isUsable: true, missingVolumeIds };
   // A copy begins only when the VM runs, so a complete one shows that it has booted.
   const hasStarted = status.state === "running" || (hasGoodCopy && status.state !== "lost");
   // A silent guest counts as running after its boot timeout, also if it hangs on a damaged disk.
   const isSilent = placement?.guestReports === true && !hasReported(status);
   // A guest boots without a volume that is leaving, which shows nothing about its file.
   const isUsable = hasStarted && !isSilent && !spec.disks.some(isLeaving) && placement?.isLeaving !== true;
-  return { goodCopies: hasGoodCopy ? 2 : 1, wantedCopies: spec.diskCopies, isUsable };
+  return { goodCopies: hasGoodCopy ? 2 : 1, wantedCopies: spec.diskCopies, isUsable, missingVolumeIds };
 }
 
 /** Returns the set to which the VM goes back by itself. It has every synced write, because no guest has run since. */

@@ -15,6 +15,9 @@
  * and the file counts only after the second. The VM keeps a released disk, and with it its older sets, until the file has
  * its copies. So if a node is destroyed in between, a user can go back to an older set.
  *
+ * If the VM's node cannot make the file, the volume is missing. Nodes then run and copy the VM as if the volume were gone,
+ * and the older sets that have it stay until a user goes back to them or purges them.
+ *
  * A complete copy of the VM's disks stays complete. It gets the file before the first step, and keeps it until it is gone.
  *
  * An own disk (`--disk`) is a volume that ends with its VM. It arrives empty and never leaves, so it needs no object.
@@ -134,7 +137,7 @@ export function effectiveSpecOf(vm: VolumeSource): VmSpec {
   const { spec } = vm.intent;
   const isUnfenced = vm.placement?.isUnfenced === true;
   if (spec.disks.length + spec.volumes.length === 0 && !vm.placement?.volumes.length && !isUnfenced) return spec;
-  const disks = volumesOf(vm);
+  const disks = volumesOf(vm).filter((disk) => !isMissing(disk));
   const diskCopies = Math.max(spec.diskCopies, ...disks.map(({ volume }) => volume.copies));
   const needsData = isUnfenced || spec.volumes.length > 0 || vm.placement?.volumes.every(isOwn) === false;
   return { ...spec, disks, diskCopies, onNodeLoss: needsData ? "hold" : spec.onNodeLoss };
@@ -226,6 +229,16 @@ export function isSettled({ intent, status }: Vm, disk: VolumeDisk): boolean {
 
 export function isLeaving({ volume }: VmDisk): boolean {
   return volume?.state === "leaving" || volume?.state === "released";
+}
+
+export function isMissing({ volume }: VmDisk): boolean {
+  return volume?.isMissing === true;
+}
+
+/** The VM's node looks for the volume again. */
+export function withoutMissingMark(disk: VolumeDisk): VolumeDisk {
+  const { isMissing: _ofOtherDisks, ...volume } = disk.volume;
+  return { ...disk, volume };
 }
 
 /** The volume has been among the VM's disks, so it may also be in their copy and in older sets. */

@@ -28,6 +28,7 @@ import {
   findVolumeReport,
   hasArrived,
   isLeaving,
+  isMissing,
   isSettled,
   isWanted,
   type VolumeDisk,
@@ -313,10 +314,15 @@ export function olderDisksWith(view: VolumeView, { vm, disk }: VolumeUser): read
 
 /** The VM's node has made the file of a volume that leaves, or never will. */
 export function hasNodeFinished(view: VolumeView, { vm, disk }: VolumeUser): boolean {
-  if (isGone(view.node(vm.placement?.nodeId ?? ""))) return true;
+  if (isMissing(disk) || isGone(view.node(vm.placement?.nodeId ?? ""))) return true;
   return (
     disk.volume.state === "released" && vm.status.state !== "lost" && findVolumeReport(vm.status, disk)?.isDone === true
   );
+}
+
+/** The VM has a complete copy, which has the volume. */
+export function isInVmCopy({ vm, disk }: VolumeUser): boolean {
+  return completeDiskCopy(vm.placement) !== undefined && !isMissing(disk);
 }
 
 /** The volume's present data is among the disks of this VM. */
@@ -357,7 +363,7 @@ export function statusOfVolume(view: VolumeView, volume: VolumeObject) {
     const lack = hasAllCopies ? "" : whyNoCopy(data, user, silent);
     return { ...known, state, message: (user && (problemOf(user) ?? whyWaiting(user, data))) ?? lack };
   }
-  if (user?.disk.volume.state === "released" && (!hasNodeFinished(view, user) || completeDiskCopy(user.vm.placement))) {
+  if (user?.disk.volume.state === "released" && (!hasNodeFinished(view, user) || isInVmCopy(user))) {
     const { state: vmState, nodeId } = user.vm.status;
     return {
       ...known,

@@ -11,7 +11,7 @@ import { endDiskCopy } from "#disks/rules/disk-copy.ts";
 import { changeDisksOn, retireDisksOn } from "#disks/rules/vm-disk-sets.ts";
 import { callOffMigration } from "../vm/vm-migration.ts";
 import type { VmPlacement } from "../vm/vm-placement.ts";
-import { isLeaving } from "#disks/rules/vm-volumes.ts";
+import { isLeaving, withoutMissingMark } from "#disks/rules/vm-volumes.ts";
 
 /**
  * The store may lack that a copy or a move has ended, and also that its set has become complete. A guest may have run on
@@ -30,7 +30,7 @@ export function distrustRecovered(placement: VmPlacement, cause: Cause, expiry?:
     isRestorable(set) || (set.expiry === undefined ? goesToTrash : !isPurged(set));
   const diskSets = ended.diskSets.map((set) => (isUncertain(set) ? { ...set, hasRun: false } : set));
   const volumes = ended.volumes.map((disk) =>
-    isLeaving(disk) ? { ...disk, volume: { ...disk.volume, isRecovered: true } } : disk,
+    isLeaving(disk) ? withoutMissingMark({ ...disk, volume: { ...disk.volume, isRecovered: true } }) : disk,
   );
   return { ...ended, diskSets, volumes, recoveryTimeMs: timeMs };
 }

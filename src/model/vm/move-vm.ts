@@ -2,6 +2,7 @@
 import { changeDiskSets, type DiskSet, isLive } from "#disks/rules/disk-set.ts";
 import { copyAfterFailover, currentDiskCopy, endNextDiskCopy } from "#disks/rules/disk-copy.ts";
 import { retireDisksOn, useDiskSet } from "#disks/rules/vm-disk-sets.ts";
+import { withoutMissingMark } from "#disks/rules/vm-volumes.ts";
 import { addCounts, addExits, addPlacement, exitsOf } from "./vm-history.ts";
 import { nextEpoch, type PlacementEvent, type VmDiskCopy, type VmPlacement } from "./vm-placement.ts";
 import type { VmStatus } from "./vm.ts";
@@ -60,6 +61,9 @@ export function moveVm(placement: VmPlacement, to: Destination, status: VmStatus
     diskCopy: move?.reason === "node_lost" ? copyAfterFailover(placement, cause) : diskCopy,
     nextDiskCopy: endNextDiskCopy(placement, cause).nextDiskCopy,
     diskSets: changeDiskSets(diskSets, follow),
+    volumes: placement.volumes.map((disk) =>
+      disks?.volumeIds.includes(disk.volume.id) ? withoutMissingMark(disk) : disk,
+    ),
     history: addPlacement(placement.history, { timeMs, nodeId, epoch, choiceCount, refusals, move }),
     exits: addExits(placement.exits, exitsOf(status)),
     counts: addCounts(placement.counts, status),

@@ -38,6 +38,8 @@ export interface DiskVolume {
   readonly timeMs: number;
   /** The store was recovered while it left. So a file with `nextSetId` may exist, although the VM has had the disk again. */
   readonly isRecovered?: boolean | undefined;
+  /** It is released, but the VM's present disks have no usable file of it. The VM keeps it for its older disks. */
+  readonly isMissing?: boolean | undefined;
 }
 
 /** A name in `spec.volumes` meant this volume when the user gave it. */
