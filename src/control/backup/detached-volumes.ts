@@ -26,7 +26,8 @@ export function withFile(
 ): VolumeObject {
   const set = newDiskSet({ ...file, ownerId: volume.metadata.id, state, reason: "a backup was restored" });
   const others = dataOf(volume).diskSets.filter(({ nodeId }) => nodeId !== file.nodeId);
-  return withData(volume, { hasData: state === "current", diskSets: [...others, set] });
+  const isComplete = state === "current";
+  return withData(volume, { hasData: isComplete, diskSets: [...others, { ...set, hasData: isComplete }] });
 }
 
 /** A volume in the trash is not found. */

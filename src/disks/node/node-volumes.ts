@@ -10,7 +10,7 @@ import { createSlots } from "#base/slots.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { pause } from "#base/waiting.ts";
 import { completeFilesOf, dataOf, incomingFilesOf, volumeKind, type VolumeObject } from "#kinds/declared/volume.ts";
-import { type DiskSet, isLive } from "../rules/disk-set.ts";
+import { type DiskSet, isLive, isUnconfirmedFile } from "../rules/disk-set.ts";
 import type { VolumeFile, VolumeOwner } from "../rules/vm-volumes.ts";
 import { connectedPair } from "../protocol/copy-session.ts";
 import { receiveFile, sendFile } from "../protocol/file-session.ts";
@@ -70,7 +70,7 @@ export async function followVolumeFiles(options: NodeVolumesOptions, stopped: Ab
     const exists = await files.has(file);
     // The report ends such a record, and nobody would look for its rest afterwards.
     if (!exists && (own.state === "abandoned" || own.state === "older")) await files.removePartial(file);
-    if (!exists || own.state === "receiving")
+    if (!exists || own.state === "receiving" || isUnconfirmedFile(own))
       await controlPlane.changeVolume({ ...file, kind: exists ? "stored" : "absent" });
     const owner = exists && isLive(own) ? ownerOf(volume) : undefined;
     if (owner !== undefined && !hasSameContent(owner, await files.readOwner(file))) await files.writeOwner(file, owner);

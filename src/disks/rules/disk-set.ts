@@ -62,7 +62,7 @@ export interface DiskSet {
   readonly timeMs: number;
   /** Only a deletion of its owner or a purge sets it. */
   readonly expiry?: TrashExpiry | undefined;
-  /** Its files must exist. Otherwise, its node creates them. */
+  /** Its files must exist. Otherwise, the node of a VM creates them, and that of a volume has yet to confirm its file. */
   readonly hasData: boolean;
   /** The store knows that a guest may have run on it. */
   readonly hasRun: boolean;
@@ -185,6 +185,16 @@ export function isLive({ state }: DiskSet): boolean {
 /** A user can go back to it. */
 export function isRestorable({ state, expiry }: DiskSet): boolean {
   return (state === "older" || state === "differing" || state === "found") && !isPurged({ expiry });
+}
+
+/** This file of a volume was still being made when it became older, and its node has not said yet whether it has it. */
+export function isUnconfirmedFile({ state, hasData }: DiskSet): boolean {
+  return state === "older" && !hasData;
+}
+
+/** A user can go back to this file of a volume. */
+export function isRestorableFile(file: DiskSet): boolean {
+  return isRestorable(file) && !isUnconfirmedFile(file);
 }
 
 export function newDiskSet(

@@ -9,7 +9,8 @@ import {
   enterDiskState,
   isDiskSetId,
   isLive,
-  isRestorable,
+  isRestorableFile,
+  isUnconfirmedFile,
   MAXIMUM_FOUND_SETS_PER_NODE,
   newDiskSet,
   retireDiskSet,
@@ -137,7 +138,7 @@ export function continueVolumeFrom(volume: VolumeObject, chosen: DiskSet, timeMs
     if (set.id !== chosen.id) return retireDiskSet(set, cause);
     // Any node can say that it has found a file with this ID.
     if (set.state === "found" && chosen.state !== "found") return set;
-    return isRestorable(set) ? enterDiskState(set, "current", cause) : set;
+    return isRestorableFile(set) ? enterDiskState(set, "current", cause) : set;
   });
   return withData(volume, { diskSets, vmId: "", hasData: true });
 }
@@ -203,8 +204,11 @@ const NODE_STEPS = {
 
 /** The released disk may have other content than the files that were made of it. So its file gets another ID. */
 export function releaseAgain(volume: VolumeObject, disk: VolumeDisk, cause: Cause) {
-  // Any node may have completed the file without having said so yet. One that lacks it reports that.
-  const diskSets = changeDiskSets(dataOf(volume).diskSets, (set) => retireDiskSet(assumeComplete(set, cause), cause));
+  // Any node may have completed the file without having said so yet. So the file is kept until that node reports.
+  const diskSets = changeDiskSets(dataOf(volume).diskSets, (set) => ({
+    ...retireDiskSet(assumeComplete(set, cause), cause),
+    ...(set.state === "receiving" && { hasData: false }),
+  }));
   return { volume: withData(volume, { diskSets }), disk: beginVolumeState(disk, "released", cause.timeMs) };
 }
 
@@ -225,6 +229,8 @@ export function followFileReport(
   if (change.kind === "found") return file ? undefined : withFoundFile(volume, change.diskSetId, { nodeId, timeMs });
   if (file === undefined) return undefined;
   const others = diskSets.filter((set) => set !== file);
+  if (isUnconfirmedFile(file) && change.kind === "stored")
+    return withData(volume, { diskSets: diskSets.map((set) => (set === file ? { ...set, hasData: true } : set)) });
   if (!isLive(file)) return change.kind === "absent" ? withData(volume, { diskSets: others }) : volume;
   // A file that vanishes keeps its record, because its file system may return.
   const state = change.kind === "stored" ? "current" : "receiving";

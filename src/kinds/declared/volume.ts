@@ -12,7 +12,7 @@ import {
 } from "#gen/api/blixard/v1/volume_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { approximateSize } from "#base/quantity.ts";
-import { type DiskSet, expireWithOwner, isRestorable, TRASH_MS } from "#disks/rules/disk-set.ts";
+import { type DiskSet, expireWithOwner, isRestorableFile, isUnconfirmedFile, TRASH_MS } from "#disks/rules/disk-set.ts";
 import { invalid } from "#model/names.ts";
 import { noUsage, type Usage } from "#model/quota.ts";
 import { isGone } from "#model/cluster/node.ts";
@@ -385,12 +385,16 @@ export function statusOfVolume(view: VolumeView, volume: VolumeObject) {
 /** Names the newest data that is left of a lost volume. */
 function whatIsLeft(view: VolumeView, volume: VolumeObject, user: VolumeUser | undefined): string {
   const ofVm = user && olderDisksWith(view, user).at(-1);
-  const set = ofVm ?? dataOf(volume).diskSets.findLast((file) => isRestorable(file) && !isGone(view.node(file.nodeId)));
-  if (set === undefined) return "Delete the volume, and restore a backup";
+  const files = dataOf(volume).diskSets.filter(({ nodeId }) => !isGone(view.node(nodeId)));
+  const set = ofVm ?? files.findLast(isRestorableFile);
+  const silent = files.findLast(isUnconfirmedFile)?.nodeId;
+  const doubt = silent && `${silent} may have a file of it, which the trash lists when that node answers`;
+  if (set === undefined) return doubt ?? "Delete the volume, and restore a backup";
   const mustDetach = ofVm === undefined && user !== undefined && hasArrived(user.disk);
   const first = mustDetach ? `\`blixard volume detach ${volume.metadata.name} --wait\`, then ` : "";
   const time = minuteText(timestampFromMs(Math.round(set.timeMs)));
-  return `${set.nodeId} has it as of ${time}: ${first}\`blixard trash restore ${set.id}\``;
+  const way = `${set.nodeId} has it as of ${time}: ${first}\`blixard trash restore ${set.id}\``;
+  return doubt === undefined ? way : `${doubt}. ${way}`;
 }
 
 function stateOfUse({ vm, disk }: VolumeUser): string {

@@ -5,7 +5,7 @@ import { type TrashItem, TrashItemSchema } from "#gen/api/blixard/v1/trash_pb.ts
 import { dataOf, volumeKind, type VolumeObject } from "#kinds/declared/volume.ts";
 import { isGone } from "#model/cluster/node.ts";
 import { resourcesOfVm } from "#model/cluster/vm-resources.ts";
-import { type Cause, type DiskSet, isPurged, isRestorable } from "#disks/rules/disk-set.ts";
+import { type Cause, type DiskSet, isPurged, isRestorable, isRestorableFile } from "#disks/rules/disk-set.ts";
 import { newestOperation } from "#model/vm/vm-assignments.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
@@ -94,7 +94,9 @@ function* listSets(
   const owner =
     isDeleted && !isSameProject(view, known.project, deletion.projectId) ? { ...known, project: "" } : known;
   const isReachable = ({ nodeId }: DiskSet): boolean => !isGone(view.node(nodeId));
-  const single = all.filter((set) => isRestorable(set) && isReachable(set) && (!isDeleted || set.state === "found"));
+  const mayRestore = owner.kind === "volume" ? isRestorableFile : isRestorable;
+  const isComplete = (set: DiskSet): boolean => set.state === "current" || mayRestore(set);
+  const single = all.filter((set) => mayRestore(set) && isReachable(set) && (!isDeleted || set.state === "found"));
   // The files of a volume can share their ID.
   const groups = Map.groupBy(single, ({ id, state }) => `${state} ${id}`);
   for (const sets of groups.values()) if (sets[0]) yield toListed(owner, sets, sets[0]);
@@ -116,10 +118,6 @@ function* listSets(
       reason: single.length > 0 ? "its found disks may have newer data" : `only older data is left (${best.reason})`,
       timeMs: best.timeMs,
     });
-}
-
-function isComplete(set: DiskSet): boolean {
-  return set.state === "current" || isRestorable(set);
 }
 
 function toListed(

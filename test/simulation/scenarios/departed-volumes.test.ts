@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { addTarget } from "./backup-steps.ts";
-import { listItems, restoreOlderDisks, revertVolume } from "./recovery.ts";
+import { deleteOlderDisks, listItems, listOlderDisks, restoreOlderDisks, revertVolume } from "./recovery.ts";
 import { contentsOn, type Scene, scenario } from "./scene.ts";
 
 const FAILOVER_MS = 90_000;
@@ -292,3 +292,105 @@ scenario(
     assert.equal(scene.foundOn("data"), written);
   },
 );
+
+/** The volume's file vanishes on the VM's node just before a detach. Only the copy on `second` has it, which ends. */
+async function runWithoutVolume(scene: Scene) {
+  await createVolume(scene);
+  const { first, second } = await scene.createCopiedVm({ volumes: ["data"] });
+  const fileOn = ({ host }: typeof first) => host.storedDisks().find(({ path }) => path.endsWith("/data"));
+  const slowDisk = Promise.withResolvers<void>();
+  scene.quirks.beforeRelease = slowDisk.promise;
+  await detach(scene);
+  const written = fileOn(second)?.content ?? assert.fail("the copy lacks the volume");
+  fileOn(first)?.destroy();
+  scene.data.acceptDamage();
+  slowDisk.resolve();
+  await scene.pass(FAILOVER_MS);
+  return { first, second, written };
+}
+
+for (const nodes of [2, 3]) {
+  scenario(`a VM on ${nodes} nodes gets a copy while only its older disks have a volume`, { nodes }, async (scene) => {
+    const { second, written } = await runWithoutVolume(scene);
+    await scene.expectVm("db", { diskCopy: { state: "complete" } });
+    const { status } = await scene.volumes.getVolume({ name: "data" });
+    assert.match(`${status?.state}: ${status?.message}`, new RegExp(`^lost: .*${second.id} has it as of`));
+
+    await scene.change("stop", "db");
+    await restoreOlderDisks(scene, "db");
+    await scene.createVm("next", { volumes: ["data"] });
+    assert.equal(scene.foundOn("data"), written);
+  });
+}
+
+scenario("older disks keep the last data of a volume through a failover, until a user purges them", async (scene) => {
+  const { first, second } = await runWithoutVolume(scene);
+  await scene.expectVm("db", { diskCopy: { state: "complete", nodeId: second.id } });
+  first.powerOff();
+  await scene.pass(FAILOVER_MS);
+  await scene.expectVm("db", { state: "running", nodeId: second.id });
+  first.start();
+  await scene.pass(FAILOVER_MS);
+  await scene.expectVm("db", { diskCopy: { state: "complete" } });
+  assert.deepEqual(
+    (await listOlderDisks(scene, "db")).map(({ nodeId }) => nodeId),
+    [second.id],
+  );
+
+  await deleteOlderDisks(scene, "db");
+  await scene.expectVm("db", { volumesSettled: true, diskCopy: { state: "complete" } });
+  assert.partialDeepStrictEqual((await scene.volumes.getVolume({ name: "data" })).status, { state: "lost", vm: "" });
+});
+
+scenario("a VM starts without a damaged volume that it gives up, whose data its older disks keep", async (scene) => {
+  await createVolume(scene);
+  const { first, second } = await scene.createCopiedVm({ volumes: ["data"] });
+  await scene.change("stop", "db");
+  const written = first.host.storedDisks().find(({ path }) => path.endsWith("/data"))?.content;
+  first.powerOff();
+  await scene.pass(FAILOVER_MS);
+  for (const disk of second.host.storedDisks()) if (disk.path.endsWith("/data")) disk.corrupt();
+  scene.data.acceptDamage();
+  await detach(scene);
+  await scene.change("start", "db");
+  await scene.expectVm("db", { state: "running", diskCopy: { state: "complete" } });
+  first.start();
+  await scene.pass(FAILOVER_MS);
+  await scene.change("stop", "db");
+  await restoreOlderDisks(scene, "db");
+  await scene.createVm("next", { volumes: ["data"] });
+  assert.equal(scene.foundOn("data"), written);
+});
+
+for (const hasFile of [false, true]) {
+  const file = hasFile ? "has made" : "has never made";
+  scenario(`the trash waits for a silent node to say that it ${file} a volume's file`, OLD_RULE, async (scene) => {
+    await createVolume(scene);
+    const { first, second } = await scene.createCopiedVm({ volumes: ["data"] });
+    await scene.nodes.cordonNode({ node: scene.otherThan(first, second).id });
+    const listed = async () =>
+      (await listItems(scene, "older")).flatMap(({ kind, nodeIds }) => (kind === "volume" ? nodeIds : []));
+    second.powerOff();
+    await scene.pass(FAILOVER_MS);
+    if (!hasFile) scene.quirks.beforeRelease = Promise.withResolvers<void>().promise;
+    await scene.vms.updateVm({ vm: "db", removedVolumes: ["data"] });
+    const hasMade = () => first.host.storedDisks().some(({ path }) => path.startsWith("volumes/"));
+    await (hasFile ? scene.until("its file", hasMade, { stepMs: 1 }) : scene.pass());
+    first.powerOff();
+    delete scene.quirks.beforeRelease;
+    second.start();
+    await scene.pass(FAILOVER_MS);
+    await restoreOlderDisks(scene, "db");
+    assert.deepEqual(await listed(), []);
+
+    second.destroy();
+    scene.data.acceptDamage();
+    await scene.pass(FAILOVER_MS);
+    await scene.settle(scene.nodes.removeNode({ node: second.id, force: true }));
+    const { status } = await scene.volumes.getVolume({ name: "data" });
+    assert.match(status?.message ?? "", new RegExp(`${first.id} may have a file of it`));
+    first.start();
+    await scene.pass(FAILOVER_MS);
+    assert.deepEqual(await listed(), hasFile ? [first.id] : []);
+  });
+}
