@@ -30,7 +30,8 @@ import type { BackupCatalog } from "./backup-catalog.ts";
 import { type BackupEnvironment, type JobEnvironment, jobIdOf, newJob } from "./backup-environment.ts";
 import { observeBackups } from "./backup-metrics.ts";
 import { subjectOfVm } from "./plan-backup.ts";
-import { planDueVms, planForgottenJobs, planRunningJobs } from "./plan-jobs.ts";
+import { planDueVms, planForgottenJobs, planForgottenTests, planRunningJobs } from "./plan-jobs.ts";
+import { ignoreRefusal } from "./restored-volumes.ts";
 import { runJob } from "./run-job.ts";
 import { deleteRestoredVm } from "./run-restore.ts";
 
@@ -163,7 +164,7 @@ function dueJobs({ telemetry }: BackupEnvironment, view: StoreView, nowMs: numbe
   });
 }
 
-/** An earlier leader's request may have created a VM after its job has ended. */
+/** An earlier leader's request may have created a VM after its job has ended, and a recovered store may forget a test. */
 async function tidyUp(environment: JobEnvironment, { term, view }: ReconcilePass, now: Present): Promise<PassOutcome> {
   const { repository } = environment;
   const leftovers = view()
@@ -172,6 +173,8 @@ async function tidyUp(environment: JobEnvironment, { term, view }: ReconcilePass
     .filter((intent) => intent.restoreJobId !== undefined && !isBeingDeleted(intent))
     .filter(({ restoreJobId = "" }) => !view().backups.activeJobs.has(restoreJobId));
   for (const intent of leftovers.toArray()) await deleteRestoredVm(environment, intent, term.signal);
+  for (const { id: item, project } of planForgottenTests(view()))
+    await environment.trash.purge({ item, project, caller: "forgotten backup test" }, term.signal).catch(ignoreRefusal);
   const { inTargets, listings } = view().backups;
   const known = new Set([...inTargets.keys(), ...listings.keys()]);
   const gone = [...known].filter((id) => view().objectById(backupTargetKind, id) === undefined);

@@ -11,6 +11,7 @@ import { isWithinShare } from "#base/shares.ts";
 import { type Backup, type BackupJob, BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { BackupPolicy } from "#gen/api/blixard/v1/backup_policy_pb.ts";
 import type { BackupTarget } from "#gen/api/blixard/v1/backup_target_pb.ts";
+import type { TrashItem } from "#gen/api/blixard/v1/trash_pb.ts";
 import {
   backupJobsOf,
   backupPolicyKind,
@@ -27,7 +28,11 @@ import { planExpiry, type RetainedBackup } from "#model/backup/plan-retention.ts
 import { leastAgeMs, type Present } from "#model/cluster/measured-time.ts";
 import { lastRunMs } from "#model/schedule.ts";
 import type { Vm } from "#model/vm/vm.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import { listOrphans } from "#store/cache/trash-content.ts";
+import { isTestVmId, TEST_VM_STEP, vmIdOf } from "#store/repositories/vm-repository.ts";
 import { timeFromMessage } from "#wire/common-codec.ts";
+import { stepIdOf } from "./backup-environment.ts";
 import { filesOf } from "./detached-volumes.ts";
 
 /** The policy's VMs that have had no turn since its last run. One that is still being backed up gets no second job. */
@@ -141,6 +146,22 @@ export function planForgottenJobs(view: KindView, present: Present): readonly st
       })
       .map(({ id }) => id),
   );
+}
+
+/**
+ * The VMs of tests that a recovered store has forgotten. A purge leaves a record until its node has deleted the VM, and a
+ * node can report any ID. So each node has one purge at a time.
+ */
+export function planForgottenTests(view: StoreView): readonly TrashItem[] {
+  const tests = [...listOrphans(view).filter(({ item }) => isTestVmId(item.id))];
+  if (tests.length === 0) return [];
+  // A job that the store still knows takes its VM back.
+  const jobs = view.backups.activeJobs.values();
+  const awaited = new Set(jobs.map(({ id, project }) => vmIdOf(stepIdOf(id, TEST_VM_STEP), project)));
+  const purged = view.trashedVms.keys().filter(isTestVmId);
+  const busy = new Set(purged.flatMap((vmId) => view.nodeIdsHolding(vmId)));
+  const due = tests.filter(({ item, orphan }) => !awaited.has(item.id) && !busy.has(orphan.nodeId));
+  return [...new Map(due.map(({ item, orphan }) => [orphan.nodeId, item])).values()];
 }
 
 /**

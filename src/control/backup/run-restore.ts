@@ -18,12 +18,13 @@ import { restoring } from "#model/cluster/join-vm.ts";
 import { projectOption } from "#model/project.ts";
 import type { VmExitCause } from "#model/vm/vm-exit.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
+import type { DiskSet } from "#disks/rules/disk-set.ts";
 import { olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
 import { areVolumesSettled } from "#disks/rules/vm-volumes.ts";
 import { readyText } from "#kinds/declared/backup/backup-records.ts";
 import { planIntentChange } from "#model/vm/vm-intent.ts";
 import type { JobChange } from "#store/repositories/backup-repository.ts";
-import { vmIdOf } from "#store/repositories/vm-repository.ts";
+import { TEST_VM_STEP, vmIdOf } from "#store/repositories/vm-repository.ts";
 import { minuteText, timeToMessage } from "#wire/common-codec.ts";
 import { stepIdOf } from "./backup-environment.ts";
 import {
@@ -62,6 +63,10 @@ import {
   removeVolumes,
 } from "./restored-volumes.ts";
 import { MAXIMUM_PROGRAMS } from "#model/vm/vm-programs.ts";
+
+/** A node that has just started reports its disks within this time. */
+const REPORT_PATIENCE_MS = 60_000;
+const LOOK_INTERVAL_MS = 1_000;
 
 export async function restoreBackup(run: JobRun): Promise<void> {
   if (!jobOf(run).restore.isComplete) await (jobOf(run).restore.name === "" ? restoreVolume(run) : restoreVm(run));
@@ -105,13 +110,31 @@ async function restoreVm(run: JobRun): Promise<void> {
  * VM. So it stays stopped, until its user goes on with the disks that were found.
  */
 async function keepMovedVm(run: JobRun, error: unknown): Promise<void> {
-  const found = olderDisksOf(run.cache.snapshot().vm(vmIdOfJob(run))?.placement).findLast(
-    ({ state }) => state === "found",
-  );
-  if (toBlixardError(error).code !== "DISK_MISSING" || !mayHaveNewData(run) || found === undefined) throw error;
+  if (toBlixardError(error).code !== "DISK_MISSING" || !mayHaveNewData(run)) throw error;
+  const found = await awaitFoundDisks(run);
+  if (found === undefined) throw error;
   const { restore } = jobOf(run);
   const remark = `the VM has moved since the store's snapshot, so it stays stopped. To go on with its disks on ${found.nodeId}: \`blixard trash restore ${found.id}${projectOption(run.job.project)}\``;
   await report(run, { restore: { ...restore, stopped: true, changes: [...new Set([...restore.changes, remark])] } });
+}
+
+/** The VM may have moved to any node. So this resolves with undefined only when all have had the time to report. */
+async function awaitFoundDisks(run: JobRun): Promise<DiskSet | undefined> {
+  const { cache, clock, signal } = run;
+  const { name } = jobOf(run).restore;
+  let allAnswerSinceMs = clock.monotonicMs();
+  for (; clock.monotonicMs() < allAnswerSinceMs + REPORT_PATIENCE_MS; await clock.delay(LOOK_INTERVAL_MS, signal)) {
+    const view = cache.snapshot();
+    const { placement } = requireVm(view, vmIdOfJob(run), name);
+    const found = olderDisksOf(placement).findLast(({ state }) => state === "found");
+    if (found !== undefined) return found;
+    const silent = view.nodes().find((node) => !node.alive && !isGone(node));
+    if (silent === undefined) continue;
+    const message = `waits for ${silent.id}, which does not answer and may have the disks of VM ${name}`;
+    if (run.job.message !== message) await report(run, { message, totalBytes: 0n, doneBytes: 0n });
+    allAnswerSinceMs = clock.monotonicMs();
+  }
+  return undefined;
 }
 
 async function restoreVolume(run: JobRun): Promise<void> {
@@ -245,7 +268,7 @@ async function createVm(run: JobRun): Promise<void> {
     stopped: true,
     restoreJobId: job.id,
   };
-  await run.vms.createVm({ ...request, ...vm, stepId: stepIdOf(run.job.id, "vm") }, signal);
+  await run.vms.createVm({ ...request, ...vm, stepId: vmStepOf(run) }, signal);
   await report(run, { message: "waits for a node", totalBytes: 0n, doneBytes: 0n });
 }
 
@@ -334,5 +357,12 @@ function jobOf({ job }: JobRun): RestoreJob {
 }
 
 function vmIdOfJob(run: JobRun): string {
-  return vmIdOf(stepIdOf(run.job.id, "vm"), run.job.project);
+  return vmIdOf(vmStepOf(run), run.job.project);
+}
+
+function vmStepOf({ cache, job }: JobRun): string {
+  const ordinary = stepIdOf(job.id, "vm");
+  // Release 0.1.0 has also used that step for tests.
+  const isOrdinary = job.kind !== "test" || cache.snapshot().vm(vmIdOf(ordinary, job.project)) !== undefined;
+  return isOrdinary ? ordinary : stepIdOf(job.id, TEST_VM_STEP);
 }

@@ -27,6 +27,7 @@ import { findVm } from "#store/cache/find.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { OrphanEntry, TrashEntry, VmEntry, VolumeEntry } from "#store/cache/trash-content.ts";
 import type { RestoredObject, TrashWrite } from "#store/repositories/trash-repository.ts";
+import { isTestVmId } from "#store/repositories/vm-repository.ts";
 import { newRecords, recordsOf } from "#store/writes/placement-write.ts";
 import { type AdmittedOperation, vmOperationOf } from "#control/admission.ts";
 import { pendingOf, placementSnapshot } from "#control/scheduler/placement-snapshot.ts";
@@ -192,6 +193,11 @@ function adoptOrphan(view: StoreView, { item, orphan }: OrphanEntry, restore: Tr
   const { vmId, nodeId, state } = orphan;
   const { timeMs } = restore;
   const { description } = orphan.orphan ?? {};
+  if (isTestVmId(vmId)) {
+    throw new BlixardError("VM_STATE_CONFLICT", `VM ${item.name || vmId} only tests a backup, and ends by itself`, {
+      hint: "To get its data, use `blixard backup restore`.",
+    });
+  }
   if (description === undefined) {
     throw new BlixardError(
       "VM_STATE_CONFLICT",

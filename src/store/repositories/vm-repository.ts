@@ -108,16 +108,29 @@ export interface VmRepository {
   replace(stored: Versioned<VmIntent>, next: VmIntent, options?: CallOptions): Promise<TransactionResult>;
 }
 
-/** A UUID (version 8) derived from the operation ID. */
+/** The job that tests a backup creates its VM in this step. No caller can give an operation such an ID. */
+export const TEST_VM_STEP = "test-vm";
+const UUID_VERSIONS = { ordinary: "8", test: "5" } as const;
+
+/**
+ * The ID says so, because it is all that is left when the store has forgotten the test. A mark in a node's report would
+ * let that node have any orphan deleted.
+ */
+export function isTestVmId(vmId: string): boolean {
+  return vmId.split("-")[2]?.startsWith(UUID_VERSIONS.test) === true;
+}
+
+/** A UUID derived from the operation ID. */
 export function vmIdOf(operationId: string, project = DEFAULT_PROJECT): string {
   const hex = createHash("sha256")
     .update(`blixard vm ${qualifiedName({ project, name: operationId })}`)
     .digest("hex");
   const variant = ((Number.parseInt(hex.slice(16, 17), 16) & 0x3) | 0x8).toString(16);
+  const version = operationId.endsWith(`+${TEST_VM_STEP}`) ? UUID_VERSIONS.test : UUID_VERSIONS.ordinary;
   return [
     hex.slice(0, 8),
     hex.slice(8, 12),
-    `8${hex.slice(13, 16)}`,
+    `${version}${hex.slice(13, 16)}`,
     `${variant}${hex.slice(17, 20)}`,
     hex.slice(20, 32),
   ].join("-");

@@ -1,5 +1,6 @@
 /** Restores and tests that a new leader or a recovered store finds half done. */
 import assert from "node:assert/strict";
+import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import type { Spec } from "../workload/vm-operations.ts";
 import { addTarget, MINUTE_MS } from "./backup-steps.ts";
@@ -280,14 +281,33 @@ scenario("a policy's test that the store has forgotten does not leave its disks 
   await untilJob("backup");
   const recover = await saveStore(scene);
   const { boots } = scene;
-  const { restore } = await untilJob("test");
+  await untilJob("test");
   await scene.until("its start", () => scene.boots > boots, { stepMs: 20 });
   await recover();
   for (const machine of scene.machines) machine.start();
   assert.equal(await backups.result(await untilJob("test")), "succeeded");
   await backups.deletePolicy();
-  assert.deepEqual(await listOrphans(scene), [{ name: restore?.name, nodeId, isRunning: true }]);
+  await scene.pass();
+  assert.deepEqual(await listOrphans(scene), []);
 });
+
+for (const moment of ["while it writes its disks", "while its guest runs"]) {
+  scenario(`a test that the store has forgotten ${moment} leaves nothing behind`, async (scene) => {
+    const backups = await withBackup(scene);
+    const keptVmIds = () => scene.machines.flatMap(({ host }) => host.keptVmIds());
+    const before = keptVmIds();
+    const recover = await saveStore(scene);
+    const { boots } = scene;
+    const job = await backups.test("db");
+    if (moment === "while it writes its disks") await backups.halfDone(job);
+    else await scene.until("its start", () => scene.boots > boots, { stepMs: 20 });
+    await recover();
+    assert.notDeepEqual(keptVmIds(), before);
+    for (const machine of scene.machines) machine.start();
+    await scene.pass(MINUTE_MS);
+    assert.deepEqual([(await scene.client(TrashService).listTrash({})).items, keptVmIds()], [[], before]);
+  });
+}
 
 /** The next VM then comes to the node that has the forgotten disks. */
 async function cordonOthers(scene: Scene, nodeId: string): Promise<void> {
@@ -319,3 +339,42 @@ for (const returns of [false, true]) {
     assert.ok((scene.foundOn("data-2") ?? 0) > moved);
   });
 }
+
+/** The store goes back to the middle of the restore of `copy`, after `meanwhile` has happened to that VM. */
+async function forgetAfter(scene: Scene, meanwhile: () => Promise<unknown>) {
+  const backups = await withBackup(scene);
+  await scene.change("stop", "db");
+  const job = await backups.restore("db", "copy");
+  await backups.halfDone(job);
+  const recover = await saveStore(scene);
+  await scene.settle(backups.result(job));
+  await meanwhile();
+  await recover();
+  return { backups, job };
+}
+
+scenario("a restore that a recovered store repeats waits for the node to which its VM has moved", async (scene) => {
+  let nodeId = "";
+  const { backups, job } = await forgetAfter(scene, async () => {
+    await scene.settle(scene.vms.migrateVm({ vm: "copy" }));
+    await scene.change("stop", "copy");
+    ({ nodeId } = await scene.vm("copy"));
+  });
+  const moved = scene.foundOn("data-2") ?? assert.fail("the guest has not arrived");
+  for (const machine of scene.machines) if (machine.id !== nodeId) machine.start();
+  await scene.pass(11 * MINUTE_MS);
+  assert.match((await backups.job(job)).message, new RegExp(`^waits for ${nodeId}`));
+  scene.machine(nodeId).start();
+  assert.equal(await scene.settle(backups.result(job)), "succeeded");
+  assert.deepEqual(await listOrphans(scene), []);
+  await restoreOlderDisks(scene, "copy");
+  await scene.change("start", "copy");
+  assert.ok((scene.foundOn("data-2") ?? 0) > moved);
+});
+
+scenario("a restore that a recovered store repeats fails if no node has its VM's disks any more", async (scene) => {
+  const { backups, job } = await forgetAfter(scene, () => scene.purge("copy"));
+  for (const machine of scene.machines) machine.start();
+  assert.equal(await scene.settle(backups.result(job)), "DISK_MISSING");
+  assert.deepEqual(await scene.vmNames(), ["db"]);
+});
