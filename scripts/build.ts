@@ -51,7 +51,8 @@ const OPTIONS: InputOptions = { cwd: repositoryDir, platform: "node", external, 
  * Writes the bundle into `outDir`, completely or not at all:
  *
  *   main.js        the program, with its parts in chunks/
- *   guardian.js, network-program.js, backup-worker.js, acme-worker.js, copy-relay.js, layer-converter.js
+ *   guardian.js, network-program.js, backup-worker.js, folder-opener.js, acme-worker.js, copy-relay.js,
+ *   layer-converter.js
  *                  separate programs
  *   history-thread.js
  *                  a thread of the daemon
@@ -67,6 +68,7 @@ export async function buildBundle(outDir: string): Promise<BundleFile[]> {
     ...(await bundleAlone("src/guardian/main.ts", join(partialDir, "guardian.js"))),
     ...(await bundleAlone("src/network/edge/main.ts", join(partialDir, "network-program.js"))),
     ...(await bundleAlone("src/backup/main.ts", join(partialDir, "backup-worker.js"))),
+    ...(await bundleAlone("src/backup/folder-opener.ts", join(partialDir, "folder-opener.js"))),
     ...(await bundleAlone("src/certificate/main.ts", join(partialDir, "acme-worker.js"))),
     ...(await bundleAlone("src/history/main.ts", join(partialDir, "history-thread.js"))),
     ...(await bundleAlone("src/image/layers/main.ts", join(partialDir, "layer-converter.js"))),

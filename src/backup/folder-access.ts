@@ -1,14 +1,22 @@
 /**
- * Lets the daemon open the folders of targets, although their file systems may hang. A call into one would keep one of
- * the daemon's four threads until it returns. So a process asks first, and the daemon goes on only if that gets an answer.
+ * Lets the daemon open the folders of targets, although their file systems may hang at any moment. A call into one would
+ * keep one of the daemon's four threads until it returns. So a process makes all such calls (`folder-opener.ts`). The
+ * daemon opens that process's descriptor again through /proc, for which the kernel does not ask the file system.
  */
-import { dirname } from "node:path";
+import { open } from "node:fs/promises";
+import { join } from "node:path";
+import * as z from "zod/mini";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
+import { matchJson } from "#base/json.ts";
 import { createSlots } from "#base/slots.ts";
-import { unlessAborted, withDeadline } from "#base/waiting.ts";
-import { findTool, type FindToolOptions } from "#process/find-tool.ts";
-import { runCommand } from "#process/run.ts";
+import { succeeds, unlessAborted, withDeadline } from "#base/waiting.ts";
+import { O_PATH } from "#process/foreign-folder.ts";
+import type { JailUser } from "#process/jail/user-ids.ts";
+import { readLines } from "#process/line-splitter.ts";
+import { NODE_FLAGS } from "#process/node-flags.ts";
+import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
+import { errorMessageSchema, toError } from "./worker-protocol.ts";
 
 export interface FolderCall {
   readonly path: string;
@@ -16,47 +24,110 @@ export interface FolderCall {
   readonly signal: AbortSignal;
 }
 
-/** `work` may end after its caller has given up. @throws BlixardError BACKUP_TARGET_UNAVAILABLE */
-export type FolderAccess = <T>(call: FolderCall, work: () => Promise<T>) => Promise<T>;
+export interface Opening {
+  readonly user: JailUser;
+  /** A missing folder is created, and an empty one of root is given to the user. */
+  readonly mayCreate: boolean;
+}
+
+export interface OpenFolder extends AsyncDisposable {
+  readonly path: string;
+  readonly descriptor: number;
+  /** With `mayCreate`, these are the entries of a target that root has copied, and that the user may get. */
+  readonly copiedNames: readonly string[];
+}
+
+/** Methods follow no link, and throw BlixardError BACKUP_TARGET_UNAVAILABLE, BACKUP_TARGET_REFUSED or BACKUP_TARGET_FULL. */
+export interface FolderAccess {
+  open(call: FolderCall, opening: Opening): Promise<OpenFolder>;
+  /** @throws BlixardError also BACKUP_TARGET_TAKEN */
+  refuseTargetAbove(call: FolderCall): Promise<void>;
+}
+
+export interface OpenerTask {
+  readonly path: string;
+  /** Without it, the opener only looks for a target above the path. */
+  readonly opening?: Opening | undefined;
+}
+
+const answerSchema = z.discriminatedUnion("kind", [
+  z.object({ kind: z.literal("done") }),
+  z.object({ kind: z.literal("opened"), descriptor: z.int(), copiedNames: z.array(z.string()) }),
+  errorMessageSchema,
+]);
+export type OpenerAnswer = z.output<typeof answerSchema>;
 
 /** The check of a new target has a little more time, so its error can name the folder. */
 const TIMEOUT_MS = 20_000;
 /** Some file systems keep even a process that is killed. */
-export const MAXIMUM_PROBES = 256;
-/** A file system can also begin to hang just after its answer. */
-const MAXIMUM_THREADS = 2;
+export const MAXIMUM_OPENERS = 64;
+const MAXIMUM_LINE_BYTES = 2 ** 20;
 
-export function createFolderAccess(clock: Clock, tools: FindToolOptions): FolderAccess {
-  const [processes, threads] = [createSlots(MAXIMUM_PROBES), createSlots(MAXIMUM_THREADS)];
-  const probes = new Map<string, Promise<unknown>>();
+export function createFolderAccess(clock: Clock): FolderAccess {
+  const processes = createSlots(MAXIMUM_OPENERS);
+  /** Each path has one opener at a time, so one that hangs takes one slot. */
+  const running = new Map<string, Promise<unknown>>();
 
-  /** Unlike a file's attributes, those of a file system come from no cache. The folder may not exist yet. */
-  function probe({ path, project }: FolderCall): Promise<unknown> {
-    const paths = [path];
-    for (let above = dirname(path); above !== "/"; above = dirname(above)) paths.push(above);
-    const command = { command: findTool("stat", tools), args: ["--file-system", "--", ...paths] };
-    const ask = async (): Promise<void> => {
-      if ((await runCommand({ ...command, timeoutMs: TIMEOUT_MS })).timedOut) throw silent(path);
-    };
-    return withDeadline(clock, TIMEOUT_MS, undefined, (limited) =>
-      processes.run(limited, ask, project).catch((error: unknown) => {
-        throw limited.aborted ? silent(path) : error;
-      }),
-    ).finally(() => probes.delete(path));
+  async function ask({ path, project }: FolderCall, opening: Opening | undefined, signal: AbortSignal) {
+    for (let other = running.get(path); other !== undefined; other = running.get(path))
+      await unlessAborted(other, signal);
+    const outcome = Promise.withResolvers<OpenFolder | undefined>();
+    async function runOpener(): Promise<void> {
+      const opener = await startOpener({ path, opening });
+      await takeFolder(opener, path, signal).then(outcome.resolve, outcome.reject);
+      opener.kill("SIGKILL");
+      await opener.ended;
+    }
+    const turn = processes.run(signal, runOpener, project).catch(outcome.reject);
+    running.set(path, succeeds(turn.finally(() => running.delete(path))));
+    return outcome.promise;
   }
 
-  return (call, work) =>
-    withDeadline(clock, TIMEOUT_MS, call.signal, async (limited) => {
-      try {
-        await unlessAborted(
-          probes.getOrInsertComputed(call.path, () => probe(call)),
-          limited,
-        );
-        return await unlessAborted(threads.run(limited, work, call.project), limited);
-      } catch (error) {
+  const askInTime = (call: FolderCall, opening?: Opening): Promise<OpenFolder | undefined> =>
+    withDeadline(clock, TIMEOUT_MS, call.signal, (limited) =>
+      ask(call, opening, limited).catch((error: unknown) => {
         throw limited.aborted && !call.signal.aborted ? silent(call.path) : error;
-      }
+      }),
+    );
+
+  return {
+    async open(call, opening) {
+      const folder = await askInTime(call, opening);
+      if (folder === undefined) throw new BlixardError("INTERNAL", `the opener has not opened ${call.path}`);
+      return folder;
+    },
+    refuseTargetAbove: async (call) => void (await askInTime(call)),
+  };
+}
+
+function startOpener(task: OpenerTask): Promise<ChildHandle> {
+  // When run from source, it is in this folder; in a bundle, it is beside the entry point.
+  const entry = import.meta.filename.endsWith(".ts") ? "folder-opener.ts" : "../folder-opener.js";
+  return spawnProcess({
+    command: process.execPath,
+    args: [...NODE_FLAGS.resident, join(import.meta.dirname, entry), JSON.stringify(task)],
+    stdin: "pipe",
+    stdout: "pipe",
+    parentDeathSignal: "KILL",
+  });
+}
+
+/** Resolves with undefined if the opener has only looked. */
+async function takeFolder(opener: ChildHandle, path: string, signal: AbortSignal): Promise<OpenFolder | undefined> {
+  const line = Promise.withResolvers<string>();
+  if (opener.stdout !== undefined) readLines(opener.stdout, MAXIMUM_LINE_BYTES, line.resolve);
+  const text = await unlessAborted(Promise.race([line.promise, opener.exited.then(() => "")]), signal);
+  const answer = matchJson(answerSchema, text);
+  if (answer === undefined) {
+    throw new BlixardError("BACKUP_INTERRUPTED", `the process that opens ${path} has not answered`, {
+      cause: opener.stderrTail() === "" ? undefined : new Error(opener.stderrTail()),
+      hint: "Try again.",
     });
+  }
+  if (answer.kind === "error") throw toError(answer);
+  if (answer.kind === "done") return undefined;
+  const handle = await open(`/proc/${opener.pid}/fd/${answer.descriptor}`, O_PATH);
+  return { path, descriptor: handle.fd, copiedNames: answer.copiedNames, [Symbol.asyncDispose]: () => handle.close() };
 }
 
 function silent(path: string): BlixardError {

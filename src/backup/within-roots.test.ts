@@ -3,7 +3,7 @@ import { mkdir, readdir, symlink } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { archive } from "#test/support/archive-contract.ts";
-import { call, folderTarget, inFolder, temporaryFolder } from "#test/support/archive-scene.ts";
+import { call, folderTarget, folders, temporaryFolder } from "#test/support/archive-scene.ts";
 import { outcomesOf } from "#test/support/outcomes.ts";
 import { withinRoots } from "./within-roots.ts";
 
@@ -14,7 +14,7 @@ test("a folder target lies below a root, and never in the node's data directory"
   await Promise.all([mkdir(root), mkdir(dataDirectory)]);
   await symlink(dataDirectory, join(root, "link"));
   const prepare = (path: string, ...roots: string[]) =>
-    withinRoots(archive, { roots, dataDirectory }, inFolder).prepare(folderTarget(path), call);
+    withinRoots(archive, { roots, dataDirectory }, folders).prepare(folderTarget(path), call);
   await assert.rejects(prepare(`${root}-2`, root), /is not below a root/);
   await assert.rejects(prepare(join(root, "a")), /is not below a root/);
   await assert.rejects(prepare(join(root, "link", "a"), root), /is a symbolic link/);
@@ -27,14 +27,14 @@ test("a folder target lies below a root, and never in the node's data directory"
 test("a target is not used any more when its root is taken away", async (context) => {
   const target = folderTarget(await temporaryFolder(context));
   await archive.prepare(target, call);
-  const limited = withinRoots(archive, { roots: ["/mnt"], dataDirectory: "/var/lib/blixard" }, inFolder);
+  const limited = withinRoots(archive, { roots: ["/mnt"], dataDirectory: "/var/lib/blixard" }, folders);
   for (const work of [() => limited.list(target, call), () => limited.prune(target, call)])
     await assert.rejects(work, { code: "BACKUP_TARGET_REFUSED", hint: /^Use a folder below \/mnt\./ });
 });
 
 test("of two targets that are created in each other at the same time, at most one succeeds", async (context) => {
   const root = await temporaryFolder(context);
-  const { prepare } = withinRoots(archive, { roots: [root], dataDirectory: "/var/lib/blixard" }, inFolder);
+  const { prepare } = withinRoots(archive, { roots: [root], dataDirectory: "/var/lib/blixard" }, folders);
   const outcomes = await outcomesOf(["a", "a/b"].map((path) => prepare(folderTarget(join(root, path)), call)));
   assert.match(outcomes.join("\n"), /(lies in|contains) another backup target/);
 });

@@ -3,15 +3,10 @@
  *
  * The roots are in the node's configuration, so no call of the API can widen them.
  */
-import { lstat } from "node:fs/promises";
-import { dirname } from "node:path";
 import { BlixardError } from "#base/errors.ts";
-import { succeeds } from "#base/waiting.ts";
 import type { TargetAccess } from "#model/backup/archive.ts";
 import { adaptTargets, type Archive, type ArchiveCall } from "./archive.ts";
 import type { FolderAccess } from "./folder-access.ts";
-import { openTargetFolder } from "./stores/folder-store.ts";
-import { nestedTarget, TARGET_FILE } from "./stores/object-store.ts";
 
 export interface FolderRoots {
   /** Absolute. */
@@ -21,11 +16,11 @@ export interface FolderRoots {
 }
 
 /** Methods also throw BlixardError BACKUP_TARGET_REFUSED, and `prepare` throws BACKUP_TARGET_TAKEN. */
-export function withinRoots(archive: Archive, roots: FolderRoots, inFolder: FolderAccess): Archive {
+export function withinRoots(archive: Archive, roots: FolderRoots, folders: FolderAccess): Archive {
   /** The worker sees only the target's own folder. */
   async function lookAbove({ location, project }: TargetAccess, { signal }: ArchiveCall): Promise<void> {
     if (location.kind !== "folder") return;
-    await inFolder({ path: location.path, project, signal }, () => refuseTargetAbove(location.path));
+    await folders.refuseTargetAbove({ path: location.path, project, signal });
   }
 
   const prepare: Archive["prepare"] = async (target, call) => {
@@ -59,13 +54,4 @@ function requireRoot(path: string, { roots, dataDirectory }: FolderRoots): void 
 
 function contains(outer: string, inner: string): boolean {
   return outer === "/" || `${inner}/`.startsWith(`${outer}/`);
-}
-
-async function refuseTargetAbove(path: string): Promise<void> {
-  for (let above = dirname(path); above !== "/"; above = dirname(above)) {
-    // The worker reports a folder that cannot be used.
-    await using folder = await openTargetFolder(above).catch(() => undefined);
-    if (folder !== undefined && (await succeeds(folder.at(TARGET_FILE, (file) => lstat(file)))))
-      throw nestedTarget(path, "lies in");
-  }
 }

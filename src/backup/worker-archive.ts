@@ -4,22 +4,20 @@
  */
 import { join } from "node:path";
 import type { Clock } from "#base/clock.ts";
-import { BlixardError, type ErrorCode, errorCodes } from "#base/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { matchJson, parseValue } from "#base/json.ts";
 import { createSlots } from "#base/slots.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { atMost, unlessAborted } from "#base/waiting.ts";
 import type { TargetAccess } from "#model/backup/archive.ts";
-import type { ForeignFolder } from "#process/foreign-folder.ts";
 import { readLines } from "#process/line-splitter.ts";
 import type { ChildHandle } from "#process/spawn.ts";
 import type { Archive, ArchiveCall } from "./archive.ts";
-import type { FolderAccess } from "./folder-access.ts";
+import type { FolderAccess, OpenFolder } from "./folder-access.ts";
 import { holderOf, ownHost } from "./jobs/job-host.ts";
 import {
   FIRST_DESCRIPTOR,
   openParts,
-  openPlace,
   startWorker,
   takeOverCopy,
   type WorkerPlace,
@@ -30,7 +28,7 @@ import {
   HEARTBEAT_MS,
   PROTOCOL_VERSION,
   resultSchemas,
-  type WorkerMessage,
+  toError,
   workerMessageSchema,
   type WorkerTask,
 } from "./worker-protocol.ts";
@@ -38,7 +36,7 @@ import {
 export interface ArchiveOptions extends WorkerPlace {
   readonly clock: Clock;
   readonly tasks: Tasks;
-  readonly inFolder: FolderAccess;
+  readonly folders: FolderAccess;
   /** Path of the worker's program. Default: that of this installation. */
   readonly entry?: string;
 }
@@ -50,19 +48,14 @@ const MAXIMUM_LINE_BYTES = 128 * 2 ** 20;
 /** Their callers limit the calls with bulk data. One project gets half of the short ones. */
 export const MAXIMUM_SHORT_CALLS = 8;
 
-export function createArchive({ clock, tasks, inFolder, entry = workerEntry(), ...place }: ArchiveOptions): Archive {
+export function createArchive({ clock, tasks, folders, entry = workerEntry(), ...place }: ArchiveOptions): Archive {
   const shortCalls = createSlots(MAXIMUM_SHORT_CALLS);
 
   /** Undefined: there is nothing to mount. */
   async function openFolder({ location, project }: TargetAccess, task: WorkerTask, { signal }: ArchiveCall) {
     const user = workerUser();
     if (location.kind !== "folder" || user === undefined) return undefined;
-    let opening: Promise<ForeignFolder> | undefined;
-    const open = () => (opening = openPlace(location.path, user, task.method === "prepare"));
-    return inFolder({ path: location.path, project, signal }, open).catch((error: unknown) => {
-      opening?.then((late) => late[Symbol.asyncDispose]()).catch(() => undefined);
-      throw error;
-    });
+    return folders.open({ path: location.path, project, signal }, { user, mayCreate: task.method === "prepare" });
   }
 
   async function run<T>(target: TargetAccess, task: WorkerTask, call: ArchiveCall): Promise<T> {
@@ -75,7 +68,7 @@ export function createArchive({ clock, tasks, inFolder, entry = workerEntry(), .
     return await (isBulk(task) ? work() : shortCalls.run(call.signal, work, target.project));
   }
 
-  async function runWorker<T>(target: TargetAccess, task: WorkerTask, call: ArchiveCall, folder?: ForeignFolder) {
+  async function runWorker<T>(target: TargetAccess, task: WorkerTask, call: ArchiveCall, folder?: OpenFolder) {
     await using parts = await openParts(task);
     const worker = await startWorker({ ...place, entry, isBulk: isBulk(task) }, target.location, parts, folder);
     try {
@@ -160,10 +153,4 @@ async function awaitResult(
   });
   watch.start();
   return await unlessAborted(outcome.promise, signal);
-}
-
-function toError({ code, chain, hint }: Extract<WorkerMessage, { kind: "error" }>): BlixardError {
-  const [message = "", ...causes] = chain;
-  const cause = causes.reduceRight<Error | undefined>((inner, text) => new Error(text, { cause: inner }), undefined);
-  return new BlixardError(Object.hasOwn(errorCodes, code) ? (code as ErrorCode) : "INTERNAL", message, { cause, hint });
 }

@@ -1,16 +1,12 @@
 /**
  * Builds a worker's jail for one call. The worker reaches its target, and the disks and files of that call. The daemon
  * opens those, and passes their descriptors. The worker has no path to anything else of the node.
- *
- * The worker has a fixed user, because nodes share folder targets. The node gives it only new or empty folders, because
- * a user who names a target must not change the owner of other people's files.
  */
 import { chmod, chown, open, stat } from "node:fs/promises";
 import { BlixardError } from "#base/errors.ts";
-import { succeeds } from "#base/waiting.ts";
 import type { TargetLocation } from "#model/backup/archive.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
-import { type ForeignFolder, O_PATH, WRITABLE_BY_OTHERS } from "#process/foreign-folder.ts";
+import { O_PATH } from "#process/foreign-folder.ts";
 import { jailProgram, type JailRules } from "#process/jail/jail.ts";
 import { filesOfEntry } from "#process/jail/program-files.ts";
 import { asHttpsClient, httpsClientEnvironment } from "#process/jail/https-client.ts";
@@ -19,11 +15,8 @@ import { NODE_FLAGS } from "#process/node-flags.ts";
 import { runCommand } from "#process/run.ts";
 import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
 import { toStorageError } from "#process/storage-error.ts";
-import { systemCodeOf } from "#base/system-error.ts";
-import { OWN_NAMES, SYSTEM_FOLDER } from "./format/repository.ts";
+import type { OpenFolder } from "./folder-access.ts";
 import { type NewPartFile, ownHost } from "./jobs/job-host.ts";
-import { FOLDER_MODE, openTargetFolder, toTargetError } from "./stores/folder-store.ts";
-import { TARGET_FILE, targetGone } from "./stores/object-store.ts";
 import type { WorkerTask } from "./worker-protocol.ts";
 
 export interface WorkerPlace {
@@ -100,55 +93,32 @@ async function admitWorker(socket: string): Promise<void> {
 }
 
 /**
- * Opens the folder of a target without following a link. This waits for as long as its file system hangs.
- * @param mayCreate a missing folder is created, and an empty one of root is given to the worker's user
- * @throws BlixardError BACKUP_TARGET_REFUSED, BACKUP_TARGET_UNAVAILABLE, BACKUP_TARGET_FULL
- */
-export async function openPlace(path: string, user: JailUser, mayCreate: boolean): Promise<ForeignFolder> {
-  const folder = await openTargetFolder(path, mayCreate ? FOLDER_MODE : undefined).catch((error: unknown) => {
-    throw systemCodeOf(error) === "ENOENT" ? targetGone(path) : toTargetError(error, path, user.uid);
-  });
-  // A file server may refuse this, and still let the worker write. Otherwise, the worker says what to do.
-  if (mayCreate) await succeeds(handOver(folder, user));
-  return folder;
-}
-
-/** A folder of another user, or one with content, is not ours to give away. */
-async function handOver(folder: ForeignFolder, { uid, gid }: JailUser): Promise<void> {
-  if ((await folder.at(".", (path) => stat(path))).uid !== 0) return;
-  if ((await folder.list()).every((name) => SYSTEM_FOLDER.test(name)))
-    await folder.at(".", (path) => chown(path, uid, gid));
-}
-
-/**
  * Gives the worker's user a target that root has copied. It changes only what the format names, and the folder itself
- * last, so a repetition continues. A folder in which others can make links is left alone.
+ * last, so a repetition continues. The worker says what to do if a file server refuses any of this.
  */
-export async function takeOverCopy(folder: ForeignFolder, tools: FindToolOptions, signal: AbortSignal): Promise<void> {
+export async function takeOverCopy(folder: OpenFolder, tools: FindToolOptions, signal: AbortSignal): Promise<void> {
   const user = workerUser();
-  // The worker says what to do if a file server refuses any of this.
-  const facts = await folder.at(".", (path) => stat(path)).catch(() => undefined);
-  if (user === undefined || facts?.uid !== 0 || (facts.mode & WRITABLE_BY_OTHERS) !== 0) return;
-  const names = await folder.list().catch((): string[] => []);
-  if (!names.includes(TARGET_FILE)) return;
-  const paths = names.filter((name) => OWN_NAMES.has(name)).map((name) => `/proc/self/fd/${FIRST_DESCRIPTOR}/${name}`);
-  const args = ["-R", "-P", "--from=0", `${user.uid}:${user.gid}`, "--", ...paths];
-  const command = { command: findTool("chown", tools), args, extra: [folder.descriptor] };
-  const { code } = await runCommand({ ...command, timeoutMs: TAKE_OVER_TIMEOUT_MS, signal });
-  if (code === 0) await succeeds(folder.at(".", (path) => chown(path, user.uid, user.gid)));
+  if (user === undefined || folder.copiedNames.length === 0) return;
+  const give = async (options: readonly string[], names: readonly string[]): Promise<boolean> => {
+    const paths = names.map((name) => `/proc/self/fd/${FIRST_DESCRIPTOR}/${name}`);
+    const args = [...options, "--from=0", `${user.uid}:${user.gid}`, "--", ...paths];
+    const command = { command: findTool("chown", tools), args, extra: [folder.descriptor] };
+    return (await runCommand({ ...command, timeoutMs: TAKE_OVER_TIMEOUT_MS, signal })).code === 0;
+  };
+  if (await give(["-R", "-P"], folder.copiedNames)) await give([], ["."]);
 }
 
-/** @param folder from `openPlace`, for a folder target of a node that is root. @throws BlixardError TOOL_MISSING, … */
+/** @param folder is for a folder target of a node that is root. @throws BlixardError TOOL_MISSING, … */
 export function startWorker(
   { entry, tools, runDir, isBulk }: WorkerPlace & { readonly entry: string; readonly isBulk: boolean },
   location: TargetLocation,
   parts: WorkerParts,
-  folder: ForeignFolder | undefined,
+  folder: OpenFolder | undefined,
 ): Promise<ChildHandle> {
   const user = workerUser();
   const extra = [...parts.descriptors.values()];
   const rules: JailRules = { user, niceness: isBulk ? NICENESS : undefined, reads: filesOfEntry(entry) };
-  const openFolder = folder && { descriptor: FIRST_DESCRIPTOR + extra.length, path: folder.name };
+  const openFolder = folder && { descriptor: FIRST_DESCRIPTOR + extra.length, path: folder.path };
   const program = jailProgram(
     process.execPath,
     location.kind === "s3" ? asHttpsClient(rules, runDir) : { ...rules, openFolder },

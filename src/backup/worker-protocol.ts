@@ -6,6 +6,7 @@
  * The worker reads a stranger's bytes, so the daemon checks all that it says.
  */
 import * as z from "zod/mini";
+import { BlixardError, type ErrorCode, errorCodes } from "#base/errors.ts";
 import { Secret } from "#base/secret.ts";
 import type { TargetAccess } from "#model/backup/archive.ts";
 import type { RestoreRequest, WriteRequest } from "./archive.ts";
@@ -38,6 +39,8 @@ export interface WorkerGrant {
 
 const count = z.int().check(z.gte(0));
 
+export const errorMessageSchema = z.object({ kind: z.literal("error"), code: z.string(), chain: z.array(z.string()), hint: z.optional(z.string()) });
+
 export const workerMessageSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("alive") }),
   z.object({
@@ -46,7 +49,7 @@ export const workerMessageSchema = z.discriminatedUnion("kind", [
   }),
   z.object({ kind: z.literal("isRunning"), pid: z.number(), startTicks: z.number() }),
   z.object({ kind: z.literal("result"), result: z.optional(z.unknown()) }),
-  z.object({ kind: z.literal("error"), code: z.string(), chain: z.array(z.string()), hint: z.optional(z.string()) }),
+  errorMessageSchema,
 ]);
 
 export type WorkerMessage = z.output<typeof workerMessageSchema>;
@@ -81,4 +84,10 @@ export function parseRequest(text: string): WorkerRequest & WorkerGrant {
   return JSON.parse(text, (_, value: unknown) =>
     typeof value === "object" && value !== null && "secret" in value ? new Secret(String(value.secret)) : value,
   ) as WorkerRequest & WorkerGrant;
+}
+
+export function toError({ code, chain, hint }: z.output<typeof errorMessageSchema>): BlixardError {
+  const [message = "", ...causes] = chain;
+  const cause = causes.reduceRight<Error | undefined>((inner, text) => new Error(text, { cause: inner }), undefined);
+  return new BlixardError(Object.hasOwn(errorCodes, code) ? (code as ErrorCode) : "INTERNAL", message, { cause, hint });
 }

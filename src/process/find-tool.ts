@@ -40,7 +40,6 @@ const packages: Readonly<Record<string, string>> = {
   "qemu-system-x86_64": "qemu-system-x86",
   setpriv: "util-linux",
   slirp4netns: "slirp4netns",
-  stat: "coreutils",
   "systemd-notify": "systemd",
   umoci: "umoci",
   umount: "mount",

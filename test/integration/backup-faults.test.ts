@@ -1,16 +1,15 @@
 /** The worker of backups, with kills and a target that goes away. */
 import assert from "node:assert/strict";
-import { cp, mkdir, open, readdir, readFile, readlink, rm, stat, symlink, writeFile } from "node:fs/promises";
+import { cp, mkdir, readdir, readFile, readlink, rm, stat, symlink, writeFile } from "node:fs/promises";
 import { getPriority } from "node:os";
 import { join } from "node:path";
 import { it, type TestContext } from "node:test";
 import type { ArchiveProgress } from "#backup/archive.ts";
+import { createFolderAccess } from "#backup/folder-access.ts";
 import { withinRoots } from "#backup/within-roots.ts";
 import { MAXIMUM_SHORT_CALLS } from "#backup/worker-archive.ts";
 import { succeeds } from "#base/waiting.ts";
 import { fixedUser } from "#process/jail/user-ids.ts";
-import { runCommand } from "#process/run.ts";
-import { runCommandOrThrow } from "#process/tool-failure.ts";
 import { runFaults } from "#test/support/archive-faults.ts";
 import {
   aRequest,
@@ -18,12 +17,13 @@ import {
   chunksOf,
   filesIn,
   folderTarget,
-  inFolder,
   readPart,
   temporaryFolder,
   workerArchive,
 } from "#test/support/archive-scene.ts";
-import { DEADLINE_MS, waitFor } from "#test/support/wait-for.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+import { mountHanging } from "#test/support/hanging-mount.ts";
+import { createManualClock } from "#test/support/manual-clock.ts";
 import { hasRoot } from "#test/support/capability.ts";
 
 const newTarget = async (context: TestContext) => folderTarget(await temporaryFolder(context));
@@ -139,32 +139,32 @@ it("takes over a target that root has copied, but only for an admin, and nothing
   assert.ok((await readPart(archive, folderTarget(copy), base, "one")).equals(chunksOf("a")));
 });
 
-it("uses a folder while the mounts of other targets hang", async (context) => {
-  if (!hasRoot(context)) return;
-  const [base, end] = [await temporaryFolder(context), new AbortController()];
-  const archive = withinRoots(workerArchive(), { roots: [base], dataDirectory: "/var/lib/blixard" }, inFolder);
-  await using mounts = new AsyncDisposableStack();
-  const hanging: Promise<boolean>[] = [];
-  let endedCount = 0;
-  for (const [index, project] of ["default", "shop", "blog", "wiki", "default"].entries()) {
-    const path = join(base, `mount-${index}`);
-    await mkdir(path);
-    // No server reads this descriptor, so every request waits until it is closed.
-    mounts.defer(
-      async () => void (await runCommand({ command: "/bin/umount", args: ["--lazy", path], timeoutMs: DEADLINE_MS })),
-    );
-    const device = mounts.use(await open("/dev/fuse", "r+"));
-    const args = ["-i", "-t", "fuse", "-o", "fd=3,rootmode=40000,user_id=0,group_id=0", "silent", path];
-    await runCommandOrThrow({ command: "/bin/mount", args, extra: [device.fd], timeoutMs: DEADLINE_MS });
-    const target = { ...folderTarget(join(path, "target")), project };
-    for (const method of ["prepare", "list"] as const)
-      hanging.push(succeeds(archive[method](target, end)).finally(() => endedCount++));
-  }
-  assert.deepEqual(await archive.prepare(folderTarget(join(base, "good")), call), { isNew: true });
-  assert.equal(endedCount, 0);
-  end.abort();
-  assert.ok(!(await Promise.all(hanging)).includes(true));
-});
+for (const from of ["at once", "when it makes a folder"] as const) {
+  it(`uses a folder while the mount of each other target hangs ${from}`, async (context) => {
+    if (!hasRoot(context)) return;
+    const [base, end] = [await temporaryFolder(context), new AbortController()];
+    // Its time stands still, so no call that hangs ends and makes room.
+    const folders = createFolderAccess(createManualClock());
+    const archive = withinRoots(workerArchive({ folders }), { roots: [base], dataDirectory: "/var/lib/blixard" }, folders);
+    await using mounts = new AsyncDisposableStack();
+    const hanging: Promise<boolean>[] = [];
+    let endedCount = 0;
+    for (const [index, project] of ["default", "shop", "blog", "wiki", "default"].entries()) {
+      const path = join(base, `mount-${index}`);
+      const mount = mounts.use(await mountHanging(path, from));
+      const target = { ...folderTarget(join(path, "target")), project };
+      const begin = (method: "prepare" | "list") =>
+        hanging.push(succeeds(archive[method](target, end)).finally(() => endedCount++));
+      begin("prepare");
+      await waitFor(`mount ${index} to hang`, mount.hangs);
+      begin("list");
+    }
+    assert.deepEqual(await archive.prepare(folderTarget(join(base, "good")), call), { isNew: true });
+    assert.equal(endedCount, 0);
+    end.abort();
+    assert.ok(!(await Promise.all(hanging)).includes(true));
+  });
+}
 
 it("gives way to guests only with bulk data, and not while a user waits for a check", async (context) => {
   const entry = join(await temporaryFolder(context), "worker.js");

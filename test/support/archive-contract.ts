@@ -14,7 +14,7 @@ import {
   chunksOf,
   holdAt,
   interceptedArchive,
-  inFolder,
+  folders,
   keyOf,
   noise,
   readPart,
@@ -104,7 +104,7 @@ export function testArchiveContract(newTarget: NewTarget): void {
           ? { ...location, path: `${location.path}/${path}` }
           : { ...location, prefix: `${location.prefix}/${path}` },
     });
-    const { prepare } = withinRoots(archive, { roots: [tmpdir()], dataDirectory: "/var/lib/blixard" }, inFolder);
+    const { prepare } = withinRoots(archive, { roots: [tmpdir()], dataDirectory: "/var/lib/blixard" }, folders);
     await prepare(below("team/shop"), call);
     await assert.rejects(prepare(outer, call), /contains another backup target/);
     await assert.rejects(prepare(below("team/shop/chunks/x"), call), /lies in another backup target/);

@@ -21,11 +21,11 @@ import { strictTasks } from "./strict-tasks.ts";
 export const call: ArchiveCall = { signal: new AbortController().signal };
 
 const tools = { path: process.env["PATH"] ?? "" };
-export const inFolder = createFolderAccess(createSystemClock(), tools);
+export const folders = createFolderAccess(createSystemClock());
 
 /** As a node has it. */
 export function workerArchive(options: Partial<ArchiveOptions> = {}): Archive {
-  const place = { tools, runDir: tmpdir(), inFolder };
+  const place = { tools, runDir: tmpdir(), folders };
   return createArchive({ clock: createSystemClock(), tasks: strictTasks(), ...place, ...options });
 }
 

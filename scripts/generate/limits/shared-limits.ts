@@ -8,7 +8,7 @@ import { STRANGERS_PART } from "#api/call/call-shares.ts";
 import { guestTrafficLimits } from "#api/call/guest-traffic.ts";
 import { NODE_PART, STRANGERS_CONNECTIONS } from "#api/transport/http-connections.ts";
 import { RESETS_PER_SECOND } from "#api/transport/http-front.ts";
-import { MAXIMUM_PROBES } from "#backup/folder-access.ts";
+import { MAXIMUM_OPENERS } from "#backup/folder-access.ts";
 import { MAXIMUM_SHORT_CALLS } from "#backup/worker-archive.ts";
 import { DEFAULT_ORDERS_PER_HOUR } from "#config/acme-keys.ts";
 import { proxyDefaults } from "#config/schema.ts";
@@ -173,8 +173,8 @@ export const sharedLimits: readonly Table[] = [
       ["backups", ...slots(jobLimits.backupsOnNode), "none", test("src/control/backup/plan-jobs")],
       ["transfers of restores", ...slots(MAXIMUM_TRANSFERS), "none", test("src/agent/backup/node-backups")],
       [
-        "processes that probe the file system of a folder target",
-        ...slots(MAXIMUM_PROBES),
+        "processes that open the folder of a target",
+        ...slots(MAXIMUM_OPENERS),
         "none",
         integration("backup-faults"),
       ],

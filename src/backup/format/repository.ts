@@ -20,8 +20,12 @@ import { succeeds } from "#base/waiting.ts";
 import { BACKUP_ID, type Claimant, isUnreadableBackup } from "#model/backup/archive.ts";
 import { removeVersionsOf } from "../stores/hidden-objects.ts";
 import {
+  BACKUPS,
+  CHUNKS,
+  DAMAGED,
   MAXIMUM_OBJECT_BYTES,
   nestedTarget,
+  SYSTEM_FOLDER,
   TARGET_FILE,
   targetGone,
   TEMPORARY_FOLDER,
@@ -42,14 +46,7 @@ import {
   ZEROS,
 } from "./manifest.ts";
 
-export const BACKUPS = "backups";
-export const CHUNKS = "chunks";
-export const DAMAGED = "damaged";
-export const LOCKS = "locks";
-export const OWN_NAMES: ReadonlySet<string> = new Set([TARGET_FILE, BACKUPS, CHUNKS, DAMAGED, LOCKS, TEMPORARY_FOLDER]);
 const FORMAT = "blixard-backup";
-/** File systems and file servers make these. Snapshots may have copies of the target itself. */
-export const SYSTEM_FOLDER = /^(?:lost\+found|\.snapshots?|\.zfs|[#@].*)$/;
 const MAXIMUM_SEARCHED_FOLDERS = 500;
 const EMPTY_CHUNK = Buffer.alloc(CHUNK_BYTES);
 

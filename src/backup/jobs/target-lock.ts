@@ -12,8 +12,8 @@ import { randomBytes } from "node:crypto";
 import { momentOf } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
-import { BACKUPS, CHUNKS, LOCKS } from "../format/repository.ts";
 import { removeVersionsOf } from "../stores/hidden-objects.ts";
+import { BACKUPS, CHUNKS, LOCKS } from "../stores/object-store.ts";
 import type { TargetObjects } from "../stores/target-objects.ts";
 import type { Job } from "./job.ts";
 

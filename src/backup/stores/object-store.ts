@@ -84,6 +84,13 @@ export interface StoredObject {
 export const TARGET_FILE = "blixard-backup.json";
 /** A store may write incomplete objects into this folder, with UUIDs as their names. */
 export const TEMPORARY_FOLDER = "temporary";
+export const BACKUPS = "backups";
+export const CHUNKS = "chunks";
+export const DAMAGED = "damaged";
+export const LOCKS = "locks";
+export const OWN_NAMES: ReadonlySet<string> = new Set([TARGET_FILE, BACKUPS, CHUNKS, DAMAGED, LOCKS, TEMPORARY_FOLDER]);
+/** File systems and file servers make these. Snapshots may have copies of the target itself. */
+export const SYSTEM_FOLDER = /^(?:lost\+found|\.snapshots?|\.zfs|[#@].*)$/;
 export const MAXIMUM_OBJECT_BYTES = 16 * 2 ** 20;
 /** Cloudflare R2, Google Cloud Storage and Storj allow one change of a name per second. */
 export const NAME_INTERVAL_MS = 1_100;

@@ -8,8 +8,8 @@ import type { StartEnvironment } from "../node-environment.ts";
 
 /** Reads and writes targets in a worker process, and folders only where this node may keep backups. */
 export function createNodeArchive({ config, clock, telemetry, tools, runDirectory }: StartEnvironment): Archive {
-  const inFolder = createFolderAccess(clock, tools);
-  const archive = createArchive({ clock, inFolder, tasks: telemetry.tasks, tools, runDir: resolve(runDirectory) });
+  const folders = createFolderAccess(clock);
+  const archive = createArchive({ clock, folders, tasks: telemetry.tasks, tools, runDir: resolve(runDirectory) });
   const dataDirectory = resolveThroughLinks(config.node.dataDir);
-  return withinRoots(archive, { roots: config.backup.folderRoots, dataDirectory }, inFolder);
+  return withinRoots(archive, { roots: config.backup.folderRoots, dataDirectory }, folders);
 }
