@@ -94,6 +94,7 @@ async function answer(bucket: S3Double, request: IncomingMessage, response: Serv
   if (searchParams.has("versions")) return response.end(listVersions(bucket.versions ?? [], searchParams));
   if (searchParams.has("versionId")) {
     const version = bucket.versions?.find(({ id }) => id === searchParams.get("versionId"));
+    if (request.method === "GET") return version?.body ? response.end(version.body) : refuse([404, "NoSuchVersion"]);
     if (version?.isLocked) return refuse([403, "AccessDenied"]);
     if (version !== undefined) removeVersion(bucket, version);
     return response.writeHead(204).end();

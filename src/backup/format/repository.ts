@@ -192,10 +192,13 @@ export class Repository {
 
   /** Undefined: there is none. @throws BlixardError BACKUP_DAMAGED, BACKUP_TOO_NEW */
   async readManifest(id: string): Promise<Manifest | undefined> {
-    const key = manifestKey(id);
-    const object = await this.objects.get(key);
-    if (object === undefined) return undefined;
-    const content = await this.#codec.decode(key, object, MAXIMUM_OBJECT_BYTES);
+    const object = await this.objects.get(manifestKey(id));
+    return object && this.decodeManifest(id, object);
+  }
+
+  /** @throws as `readManifest` */
+  async decodeManifest(id: string, object: Buffer): Promise<Manifest> {
+    const content = await this.#codec.decode(manifestKey(id), object, MAXIMUM_OBJECT_BYTES);
     if (content === undefined) throw damagedManifest(id, "its checksum is wrong");
     return parseManifest(id, content.toString());
   }
@@ -306,19 +309,29 @@ export class Repository {
       throw damagedChunk(`${key} is missing`);
     }
     this.receivedBytes += object.length;
-    const content = await this.#codec.decode(key, object, length);
-    if (content?.length === length && this.#codec.idOf(content) === id) return content;
+    const content = await this.#decodeChunk(id, object, length);
+    if (content !== undefined) return content;
     this.#damaged.add(id);
     // The target may be read-only.
     await succeeds(this.objects.put(mark, Buffer.alloc(0)));
     throw damagedChunk(`${key} has the wrong checksum`);
   }
 
+  async #decodeChunk(id: string, object: Buffer, length: number): Promise<Buffer | undefined> {
+    const content = await this.#codec.decode(chunkKey(id), object, length);
+    return content?.length === length && this.#codec.idOf(content) === id ? content : undefined;
+  }
+
   /** The IDs of the chunks in one page of a part. @throws BlixardError BACKUP_DAMAGED */
   async readPage({ sizeBytes, pages }: ManifestPart, page: number): Promise<readonly string[]> {
     const { length } = placesIn(sizeBytes, page);
-    const content = await this.readChunk(pages[page] ?? "", length * ID_BYTES);
-    return Array.from({ length }, (_, index) => content.toString("hex", index * ID_BYTES, (index + 1) * ID_BYTES));
+    return idsIn(await this.readChunk(pages[page] ?? "", length * ID_BYTES));
+  }
+
+  /** Works like `readPage`, with an object that the caller has read. Returns undefined if it is damaged. */
+  async decodePage({ sizeBytes, pages }: ManifestPart, page: number, object: Buffer): Promise<readonly string[] | undefined> {
+    const content = await this.#decodeChunk(pages[page] ?? "", object, placesIn(sizeBytes, page).length * ID_BYTES);
+    return content && idsIn(content);
   }
 
   /** @returns its ID */
@@ -331,6 +344,11 @@ export class Repository {
       hint: "Check the target. It must show every write to the next read, without a cache in between.",
     });
   }
+}
+
+function idsIn(page: Buffer): readonly string[] {
+  const length = page.length / ID_BYTES;
+  return Array.from({ length }, (_, index) => page.toString("hex", index * ID_BYTES, (index + 1) * ID_BYTES));
 }
 
 function damagedChunk(problem: string): BlixardError {

@@ -3,8 +3,7 @@
  * lock, it reads the manifests again and deletes; a backup that begins then waits only for one batch of deletions.
  *
  * It handles a large target in several rounds, so its memory does not grow with the target. In a bucket with versions, a
- * second sweep removes what deletions have only hidden, unless a hidden manifest may need it. Shared chunks are older
- * than a manifest, so their Object Lock ends first, and would not keep a locked backup whole.
+ * second sweep removes what deletions have only hidden, unless a hidden manifest needs it.
  */
 import { randomUUID } from "node:crypto";
 import { basename } from "node:path";
@@ -15,6 +14,7 @@ import { CHUNK_ID } from "../format/manifest.ts";
 import { chunkKey } from "../format/repository.ts";
 import { createRemover, findHidden, type HiddenObject } from "../stores/hidden-objects.ts";
 import { BACKUPS, CHUNKS, DAMAGED, LOCKS, TEMPORARY_FOLDER } from "../stores/object-store.ts";
+import { keepRecoverable } from "./hidden-backups.ts";
 import { CONCURRENT_CHUNKS, CONCURRENT_REQUESTS, type Job } from "./job.ts";
 import { type Candidates, keepNeeded } from "./needed-chunks.ts";
 import { LOCK_NAME, takeLock } from "./target-lock.ts";
@@ -27,12 +27,12 @@ const DAY_MS = 24 * 3_600_000;
 const TEMPORARY_AGE_MS = DAY_MS;
 /** The owner of a bucket has this long to bring back a manifest that another program has deleted. */
 const HIDDEN_MANIFEST_AGE_MS = 30 * DAY_MS;
-/** A program that deletes a whole target may reach some chunks before the manifests. */
-const DELETION_SPAN_MS = DAY_MS;
 
 interface Sweep<T> {
   /** Returns the candidates in a folder of chunks, with their IDs. */
   find(folder: string): Promise<readonly (readonly [string, T])[]>;
+  /** Removes those from the candidates that must stay, although no listed backup needs them. */
+  spare?(round: Candidates<T>): Promise<void>;
   remove(id: string, chunk: T): Promise<void>;
 }
 
@@ -63,18 +63,20 @@ async function sweepHidden(job: Job, chunksInRound: number) {
   const manifests = objects.evidenceOfVersions() === "none" ? undefined : await findOwn(job, BACKUPS, BACKUP_ID);
   if (manifests === undefined) return undefined;
   const old = await olderThan(job, HIDDEN_MANIFEST_AGE_MS, manifests, ({ deletedMs }) => deletedMs);
-  const gone = await removeAll(job, old);
-  const firstKept = manifests.find((manifest) => !gone.has(manifest) && manifest.sizeBytes > 0);
+  await removeAll(job, old);
   const result = { freedBytes: 0, keptBytes: 0 };
   const remove = createRemover(objects);
   const isComplete = await sweepUnused<HiddenObject>(job, chunksInRound, {
     async find(folder) {
       const chunks = (await findOwn(job, folder, CHUNK_ID)) ?? [];
       result.keptBytes += chunks.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
-      // A chunk is deleted after all manifests that need it.
-      return chunks
-        .filter(({ deletedMs }) => firstKept === undefined || deletedMs + DELETION_SPAN_MS < firstKept.deletedMs)
-        .map((chunk) => [basename(chunk.key), chunk]);
+      return chunks.map((chunk) => [basename(chunk.key), chunk]);
+    },
+    async spare(round) {
+      // A manifest that was deleted during this prune counts too.
+      const hidden = await findOwn(job, BACKUPS, BACKUP_ID);
+      if (hidden === undefined) round.unused.clear();
+      else await keepRecoverable(job.repository, hidden, round);
     },
     async remove(_id, chunk) {
       if (!(await remove(chunk))) return;
@@ -93,14 +95,9 @@ async function findOwn({ repository }: Job, folder: string, name: RegExp) {
   return hidden?.filter(({ key }) => name.test(key.slice(folder.length + 1)));
 }
 
-/** Returns those that are gone. */
-async function removeAll({ repository }: Job, hidden: readonly HiddenObject[]): Promise<ReadonlySet<HiddenObject>> {
+async function removeAll({ repository }: Job, hidden: readonly HiddenObject[]): Promise<void> {
   const remove = createRemover(repository.objects);
-  const gone = new Set<HiddenObject>();
-  await forEachConcurrently(hidden, CONCURRENT_REQUESTS, async (object) => {
-    if (await remove(object)) gone.add(object);
-  });
-  return gone;
+  await forEachConcurrently(hidden, CONCURRENT_REQUESTS, async (object) => void (await remove(object)));
 }
 
 /** The clock of the node or that of the target may be ahead, so both must agree. */
@@ -127,10 +124,15 @@ async function sweepUnused<T>(job: Job, chunksInRound: number, sweep: Sweep<T>):
         }
       });
     }
-    await keepNeeded(job.repository, round);
+    await keepWanted(job, round, sweep);
     if (round.unused.size > 0 && !(await removeUnused(job, round, sweep))) return false;
   }
   return true;
+}
+
+async function keepWanted<T>({ repository }: Job, round: Candidates<T>, sweep: Sweep<T>): Promise<void> {
+  await keepNeeded(repository, round);
+  if (round.unused.size > 0) await sweep.spare?.(round);
 }
 
 /** @returns false if it gave way to a backup */
@@ -138,7 +140,7 @@ async function removeUnused<T>(job: Job, round: Candidates<T>, sweep: Sweep<T>):
   const { objects } = job.repository;
   await using lock = await takeLock(objects, "prune", job);
   if (await lock.hasOpponent()) return false;
-  await keepNeeded(job.repository, round);
+  await keepWanted(job, round, sweep);
   // Otherwise, a deleted manifest could return after a power failure, without its chunks.
   await objects.flush();
   const remaining = [...round.unused];

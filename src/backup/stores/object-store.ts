@@ -12,9 +12,10 @@ export interface ObjectStore extends Disposable {
   readonly isRemote: boolean;
   /**
    * Undefined: it does not exist.
+   * @param versionId is one that `versions` has listed. Default: the present object
    * @throws BlixardError BACKUP_ARCHIVED; BACKUP_DAMAGED if it is larger than `MAXIMUM_OBJECT_BYTES`
    */
-  get(key: string, signal: AbortSignal): Promise<Buffer | undefined>;
+  get(key: string, signal: AbortSignal, versionId?: string): Promise<Buffer | undefined>;
   /** Undefined: it does not exist. */
   stat(key: string, signal: AbortSignal): Promise<ObjectState | undefined>;
   put(key: string, data: Buffer, signal: AbortSignal): Promise<void>;

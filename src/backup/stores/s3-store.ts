@@ -92,8 +92,8 @@ export function createS3Store(location: S3Location): ObjectStore {
     return Contents[0] === undefined ? IsTruncated !== true : Contents[0].Key !== Prefix;
   }
 
-  async function get(key: string, abortSignal: AbortSignal): Promise<Buffer | undefined> {
-    const command = new GetObjectCommand(objectAt(key));
+  async function get(key: string, abortSignal: AbortSignal, VersionId?: string): Promise<Buffer | undefined> {
+    const command = new GetObjectCommand({ ...objectAt(key), VersionId });
     const reply = await client
       .send(command, { abortSignal })
       .catch(async (error: unknown) =>

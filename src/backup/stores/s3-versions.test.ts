@@ -71,6 +71,27 @@ test("a locked manifest keeps its chunks, whose own locks are over, until it can
   assert.deepEqual(scene.hidden(), []);
 });
 
+for (const mayRead of [true, false]) {
+  const effect = mayRead ? "only its own chunks" : "all later deletions if its versions cannot be read";
+  test(`a locked manifest holds back ${effect}`, async (context) => {
+    const { bucket, target, write, prune, versionsOf, storedBytes, removeMarkers, assertContent } = await aScene(context);
+    const [manifest = assert.fail()] = versionsOf("backups/one");
+    manifest.isLocked = true;
+    bucket.refuse = ({ method, url }) =>
+      !mayRead && method === "GET" && url?.includes("versionId=") ? [403, "AccessDenied"] : undefined;
+    const beforeBytes = storedBytes();
+    await write("three", "d e");
+    const laterBytes = storedBytes() - beforeBytes;
+    await archive.delete(target, ["one", "three"], call);
+    assert.equal((await prune()).freedBytes, mayRead ? laterBytes : 0);
+    // The locked backup also needs a chunk of this one.
+    await archive.delete(target, ["two"], call);
+    assert.equal((await prune()).freedBytes > 0, mayRead);
+    removeMarkers();
+    await assertContent("one", "a b");
+  });
+}
+
 for (const [right, query] of Object.entries({ list: "versions", delete: "versionId" })) {
   test(`credentials that may not ${right} versions still prune, and the owner can bring a backup back`, async (context) => {
     const { bucket, target, prune, removeMarkers, listed, assertContent } = await aScene(context);

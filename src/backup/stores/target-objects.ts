@@ -26,6 +26,7 @@ export interface TargetObjects extends Pick<ObjectStore, "name" | "isRemote"> {
   list(folder: string): Promise<readonly StoredObject[]>;
   readonly evidenceOfVersions: ObjectVersions["evidence"];
   listVersions(prefix: string): Promise<readonly ObjectVersion[]>;
+  getVersion(version: ObjectVersion): Promise<Buffer | undefined>;
   removeVersion(version: ObjectVersion): Promise<void>;
   /** Returns false if the target cannot do it, or refuses. */
   unarchive(key: string): Promise<boolean>;
@@ -183,6 +184,7 @@ export function useObjects(store: ObjectStore, clock: Clock, signal: AbortSignal
         const page = await versions?.list(prefix, cursor, limited);
         return [page?.versions ?? [], page?.next];
       }),
+    getVersion: ({ key, id }) => transfer((limited) => store.get(key, limited, id)),
     removeVersion: ({ key, id }) => request(async (limited) => versions?.remove(key, id, limited), ["delete", key]),
     unarchive: async (key) =>
       store.unarchive !== undefined && (await succeeds(request(async (limited) => store.unarchive?.(key, limited)))),
