@@ -46,6 +46,8 @@ export interface Archive {
    * @throws BlixardError BACKUP_DAMAGED if a backup cannot be read, so that its chunks are unknown
    */
   prune(target: TargetAccess, call: ArchiveCall): Promise<PruneResult>;
+  /** Undoes `prepare`, unless the target has backups, a job runs there, or another cluster has used it. Idempotent. */
+  removeIfEmpty(target: TargetAccess, call: ArchiveCall): Promise<{ readonly isRemoved: boolean }>;
 }
 
 export interface ArchiveCall {
@@ -105,5 +107,6 @@ export function adaptTargets(archive: Archive, adapt: (target: TargetAccess) => 
     restore: async (target, request, call) => archive.restore(adapt(target), request, call),
     delete: async (target, ids, call) => archive.delete(adapt(target), ids, call),
     prune: async (target, call) => archive.prune(adapt(target), call),
+    removeIfEmpty: async (target, call) => archive.removeIfEmpty(adapt(target), call),
   };
 }

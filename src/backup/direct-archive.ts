@@ -9,6 +9,7 @@ import { Repository } from "./format/repository.ts";
 import { type JobHost, ownHost } from "./jobs/job-host.ts";
 import type { Job } from "./jobs/job.ts";
 import { pruneChunks } from "./jobs/prune-chunks.ts";
+import { removeEmptyTarget } from "./jobs/remove-target.ts";
 import { listBackups, requireManifest, restoreBackup } from "./jobs/restore-backup.ts";
 import { writeBackup } from "./jobs/write-backup.ts";
 import { createFolderStore } from "./stores/folder-store.ts";
@@ -80,6 +81,7 @@ export function createDirectArchive(options: DirectArchiveOptions): Archive {
         await repository.objects.flush();
       }),
     prune: (target, call) => runChecked(target, call, (job) => pruneChunks(job, chunksInRound)),
+    removeIfEmpty: (target, call) => runJob(target, call, async (job) => ({ isRemoved: await removeEmptyTarget(job) })),
   };
 }
 

@@ -100,6 +100,7 @@ export function createArchive({ clock, tasks, folders, entry = workerEntry(), ..
     write: (target, request, call) => run(target, { method: "write", request }, call),
     restore: (target, request, call) => run(target, { method: "restore", request }, call),
     prune: (target, call) => run(target, { method: "prune" }, call),
+    removeIfEmpty: (target, call) => run(target, { method: "removeIfEmpty" }, call),
   };
 }
 

@@ -18,7 +18,7 @@ export const PROTOCOL_VERSION = 1;
 export const HEARTBEAT_MS = 5_000;
 
 export type WorkerTask =
-  | { readonly method: "prepare" | "tryWriting" | "list" | "prune" }
+  | { readonly method: "prepare" | "tryWriting" | "list" | "prune" | "removeIfEmpty" }
   | { readonly method: "get"; readonly id: string }
   | { readonly method: "delete"; readonly ids: readonly string[] }
   | { readonly method: "write"; readonly request: WriteRequest }
@@ -71,6 +71,7 @@ export const resultSchemas = {
     isComplete: z.boolean(),
     keptBytes: z.optional(count),
   }),
+  removeIfEmpty: z.object({ isRemoved: z.boolean() }),
 } as const satisfies Record<WorkerTask["method"], z.ZodMiniType>;
 
 export function formatRequest(request: WorkerRequest & Partial<WorkerGrant>): string {

@@ -284,7 +284,7 @@ test("a single node", async (context) => {
       "prepare ok, boot ok, network skipped, move skipped, copy skipped, restore ok, remove ok",
     );
     assert.equal(exitCode, 0);
-    assert.deepEqual([...bucket.objects.keys()], [`tests/${outcome.project}/blixard-backup.json`]);
+    assert.deepEqual([...bucket.objects.keys()], []);
     await waitForInventory([node], before);
   });
 

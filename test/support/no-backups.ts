@@ -40,6 +40,7 @@ export const noArchive: Archive = {
   restore: notHere,
   delete: notHere,
   prune: notHere,
+  removeIfEmpty: async () => ({ isRemoved: false }),
 };
 
 export interface BackupFixtureOptions {

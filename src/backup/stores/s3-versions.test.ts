@@ -129,6 +129,25 @@ test("a chunk that a backup needs keeps its versions, although another program h
   await assertContent("one", "a b");
 });
 
+test("a target is removed with all its versions, but only when it has no backups", async (context) => {
+  const { target, versionsOf, assertContent } = await aScene(context);
+  await archive.tryWriting(target, call);
+  await archive.delete(target, ["one"], call);
+  assert.deepEqual(await archive.removeIfEmpty(target, call), { isRemoved: false });
+  await assertContent("two", "b c");
+  await archive.delete(target, ["two"], call);
+  for (const attempt of ["first", "repeated"])
+    assert.deepEqual([await archive.removeIfEmpty(target, call), versionsOf("")], [{ isRemoved: true }, []], attempt);
+});
+
+test("an empty target stays if another cluster has used it", async (context) => {
+  const { target, listed } = await aScene(context);
+  await archive.delete(target, ["one", "two"], call);
+  for (const clusterId of ["ours", "theirs"])
+    await archive.prepare({ ...target, claimant: { clusterId, projectId: "id", mayAdopt: true } }, call);
+  assert.deepEqual([await archive.removeIfEmpty(target, call), await listed()], [{ isRemoved: false }, []]);
+});
+
 test("the versions of other data in the target's folders stay", async (context) => {
   const { bucket, prune, deleteByName, hidden } = await aScene(context);
   const keys = ["backups/2020.tar", "backups/old/one", "chunks/00/notes", "locks/door", "temporary/draft"];

@@ -9,6 +9,7 @@ import {
 import { backupAdmit } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
 import { type BackupJobKind, hasEnded, isOfVolume, nextSequence } from "#kinds/declared/backup/backup-records.ts";
+import { accessOf } from "#kinds/declared/backup/backup-target.ts";
 import { statusOfVolume, userOf } from "#kinds/declared/volume.ts";
 import { requireRight, requireRole } from "#model/access/principal.ts";
 import { describe, invalid, isObjectId } from "#model/names.ts";
@@ -45,6 +46,8 @@ export interface BackupRequests {
   delete(request: InProject & { readonly name: string; readonly target: string }): Promise<BackupJob>;
   prune(request: InProject & { readonly name: string }): Promise<BackupJob>;
   cancel(request: InProject & { readonly name: string }): Promise<BackupJob>;
+  /** See `Archive.removeIfEmpty`. */
+  clear(project: string, target: string, signal: AbortSignal): Promise<{ readonly isRemoved: boolean }>;
   /** Reads the targets if the store's copy of their lists lacks the backup. */
   find(request: WithBackup): Promise<Backup>;
   /** Reads one target of the project, or all. Resolves with the problems. */
@@ -126,6 +129,8 @@ export function createBackupRequests(options: BackupRequestsOptions): BackupRequ
         },
       });
     },
+    clear: async (project, target, signal) =>
+      options.archive.removeIfEmpty(accessOf(findTarget(view(), project, target).spec, project), { signal }),
     find,
     refresh: (project, target, signal) => refresh(project, target, signal, LIST_PATIENCE_MS),
   };

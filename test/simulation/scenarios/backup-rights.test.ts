@@ -111,3 +111,13 @@ scenario(
     assert.deepEqual(await scene.vmNames(), ["db"]);
   },
 );
+
+scenario("the place of a target is cleared only when its last backup is gone", async (scene) => {
+  const backups = await addTarget(scene);
+  await scene.createVm("db", WITH_DISK);
+  const { id } = await backups.make("db");
+  const clear = async () => (await backups.api.clearBackupTarget({ name: "nas" })).isRemoved;
+  assert.equal(await clear(), false);
+  await backups.result(await backups.api.deleteBackup({ name: id }));
+  assert.deepEqual([await clear(), await clear(), scene.cluster.targets.places.size], [true, true, 0]);
+});

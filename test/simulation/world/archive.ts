@@ -97,6 +97,11 @@ export function createSimulatedArchive(targets: SimulatedTargets, host: Simulate
       await transferPart(call, 0, 1);
       return { removedChunks: 0, freedBytes: 0, isComplete: true };
     },
+    async removeIfEmpty(access, call) {
+      if (targets.places.has(placeOf(access)) && (await reach(access, call)).size > 0) return { isRemoved: false };
+      targets.places.delete(placeOf(access));
+      return { isRemoved: true };
+    },
   };
 }
 

@@ -21,6 +21,7 @@ export function createBackupHandler(ports: ServerPorts): ServiceImpl<typeof Back
     verifyBackup: (request, context) => backups.verify({ ...request, ...requestOf(request, context) }),
     deleteBackup: (request, context) => backups.delete({ ...request, ...requestOf(request, context) }),
     pruneBackups: (request, context) => backups.prune({ ...request, ...requestOf(request, context) }),
+    clearBackupTarget: ({ project, name }, { signal }) => backups.clear(project, name, signal),
     cancelBackupJob: (request, context) => backups.cancel({ ...request, ...requestOf(request, context) }),
     getBackup: (request, { signal }) => backups.find({ ...request, signal }),
     async listBackups(request, { signal, values }) {

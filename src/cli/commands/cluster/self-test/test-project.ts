@@ -96,20 +96,29 @@ async function removeVms(context: StepContext): Promise<void> {
   for (const vm of deleted) await waitForVm(context, context.limit, "deleted", vm);
 }
 
-/** Resolves with the places of the deleted targets. */
+/** Resolves with the places of the deleted targets that still have their file. */
 async function removeBackups(context: StepContext): Promise<readonly string[]> {
   const { node, limit } = context;
   const backups = node.client(BackupService);
   const { items } = await node.client(BackupTargetService).listBackupTargets({});
-  for (const { metadata } of items) {
-    const target = metadata?.name ?? "";
-    for (const { id } of (await backups.listBackups({ target, refresh: true })).backups)
-      await followJob(context, limit, await backups.deleteBackup({ name: id, target }));
-    // A backup that has failed leaves chunks.
-    await followJob(context, limit, await backups.pruneBackups({ name: target }));
+  const remaining = [];
+  for (const { metadata, spec } of items) {
+    const [target, place] = [metadata?.name ?? "", spec?.url ?? ""];
+    // A folder would stay all the same, so `removeFolder` is for those. The prune reports what is wrong with a bucket.
+    const clear = async (): Promise<boolean> =>
+      place.startsWith("s3:") &&
+      (await backups.clearBackupTarget({ name: target }, { timeoutMs: 0 }).catch(() => undefined))?.isRemoved === true;
+    // An earlier attempt may have cleared it, and then it cannot be listed.
+    if (!(await clear())) {
+      for (const { id } of (await backups.listBackups({ target, refresh: true })).backups)
+        await followJob(context, limit, await backups.deleteBackup({ name: id, target }));
+      // A backup that has failed leaves chunks.
+      await followJob(context, limit, await backups.pruneBackups({ name: target }));
+      if (!(await clear())) remaining.push(place);
+    }
     await node.client(BackupTargetService).deleteBackupTarget({ name: target });
   }
-  return items.map(({ spec }) => spec?.url ?? "");
+  return remaining;
 }
 
 async function removeDisks({ node }: StepContext): Promise<void> {
@@ -119,7 +128,7 @@ async function removeDisks({ node }: StepContext): Promise<void> {
     await node.client(TrashService).purgeFromTrash({ item: id });
 }
 
-/** The API never deletes the file that marks a target. On a node, this command can delete the folder itself. */
+/** A worker cannot delete the folder in which it is jailed. On a node, this command can do that. */
 async function removeFolder({ node }: StepContext, place: string, project: string): Promise<boolean> {
   if (node.address?.kind !== "unix" || !place.startsWith("/") || basename(place) !== project) return false;
   async function remove(): Promise<void> {
