@@ -15,14 +15,7 @@ import type { ChildHandle } from "#process/spawn.ts";
 import type { Archive, ArchiveCall } from "./archive.ts";
 import type { FolderAccess, OpenFolder } from "./folder-access.ts";
 import { holderOf, ownHost } from "./jobs/job-host.ts";
-import {
-  FIRST_DESCRIPTOR,
-  openParts,
-  startWorker,
-  takeOverCopy,
-  type WorkerPlace,
-  workerUser,
-} from "./worker-jail.ts";
+import { FIRST_DESCRIPTOR, openParts, startWorker, takeOverCopy, type WorkerPlace, workerUser } from "./worker-jail.ts";
 import {
   formatRequest,
   HEARTBEAT_MS,

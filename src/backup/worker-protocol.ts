@@ -39,7 +39,12 @@ export interface WorkerGrant {
 
 const count = z.int().check(z.gte(0));
 
-export const errorMessageSchema = z.object({ kind: z.literal("error"), code: z.string(), chain: z.array(z.string()), hint: z.optional(z.string()) });
+export const errorMessageSchema = z.object({
+  kind: z.literal("error"),
+  code: z.string(),
+  chain: z.array(z.string()),
+  hint: z.optional(z.string()),
+});
 
 export const workerMessageSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("alive") }),

@@ -145,7 +145,11 @@ for (const from of ["at once", "when it makes a folder"] as const) {
     const [base, end] = [await temporaryFolder(context), new AbortController()];
     // Its time stands still, so no call that hangs ends and makes room.
     const folders = createFolderAccess(createManualClock());
-    const archive = withinRoots(workerArchive({ folders }), { roots: [base], dataDirectory: "/var/lib/blixard" }, folders);
+    const archive = withinRoots(
+      workerArchive({ folders }),
+      { roots: [base], dataDirectory: "/var/lib/blixard" },
+      folders,
+    );
     await using mounts = new AsyncDisposableStack();
     const hanging: Promise<boolean>[] = [];
     let endedCount = 0;

@@ -59,6 +59,7 @@ const services = [
 const exceptions: Readonly<Record<string, string>> = {
   Login: "sent again with the same certificate request it gives the same user",
   DeleteLogs: "it stores nothing, and what it has deleted stays deleted",
+  ClearBackupTarget: "it stores nothing, and what it has removed stays removed",
   RenewLogin: "it stores nothing",
   MoveLogin: "sent again it gives another certificate for the same key",
   SaveClusterKey: "it changes nothing",

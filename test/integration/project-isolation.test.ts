@@ -183,7 +183,9 @@ const table = new Map<string, Requests | typeof DENIED>([
     { backup: { name: theBackup.vmName, target: objects.get("backup-target") } },
   ]),
   ["BackupService/DeleteBackup", () => [{ name: theBackup.id }]],
-  ...withNames("BackupService", "PruneBackups ClearBackupTarget", ({ objects }) => [{ name: objects.get("backup-target") }]),
+  ...withNames("BackupService", "PruneBackups ClearBackupTarget", ({ objects }) => [
+    { name: objects.get("backup-target") },
+  ]),
   ...withNames("BackupService", "WatchBackupJob CancelBackupJob", ({ jobId }) => [{ name: jobId }]),
   ...withNames("JobService", "RunJob CancelJob", ({ objects }) => [{ name: objects.get("job") }]),
   ["ApplyService/Export", nothing],

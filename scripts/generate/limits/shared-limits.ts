@@ -172,12 +172,7 @@ export const sharedLimits: readonly Table[] = [
       ["launches of guests", ...slots(MAXIMUM_CONCURRENT_LAUNCHES), "none", test("src/agent/agent")],
       ["backups", ...slots(jobLimits.backupsOnNode), "none", test("src/control/backup/plan-jobs")],
       ["transfers of restores", ...slots(MAXIMUM_TRANSFERS), "none", test("src/agent/backup/node-backups")],
-      [
-        "processes that open the folder of a target",
-        ...slots(MAXIMUM_OPENERS),
-        "none",
-        integration("backup-faults"),
-      ],
+      ["processes that open the folder of a target", ...slots(MAXIMUM_OPENERS), "none", integration("backup-faults")],
       ["workers that read or check targets", ...slots(MAXIMUM_SHORT_CALLS), "none", integration("backup-faults")],
     ],
   },

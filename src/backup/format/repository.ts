@@ -329,7 +329,11 @@ export class Repository {
   }
 
   /** Works like `readPage`, with an object that the caller has read. Returns undefined if it is damaged. */
-  async decodePage({ sizeBytes, pages }: ManifestPart, page: number, object: Buffer): Promise<readonly string[] | undefined> {
+  async decodePage(
+    { sizeBytes, pages }: ManifestPart,
+    page: number,
+    object: Buffer,
+  ): Promise<readonly string[] | undefined> {
     const content = await this.#decodeChunk(pages[page] ?? "", object, placesIn(sizeBytes, page).length * ID_BYTES);
     return content && idsIn(content);
   }

@@ -74,7 +74,8 @@ test("a locked manifest keeps its chunks, whose own locks are over, until it can
 for (const mayRead of [true, false]) {
   const effect = mayRead ? "only its own chunks" : "all later deletions if its versions cannot be read";
   test(`a locked manifest holds back ${effect}`, async (context) => {
-    const { bucket, target, write, prune, versionsOf, storedBytes, removeMarkers, assertContent } = await aScene(context);
+    const { bucket, target, write, prune, versionsOf, storedBytes, removeMarkers, assertContent } =
+      await aScene(context);
     const [manifest = assert.fail()] = versionsOf("backups/one");
     manifest.isLocked = true;
     bucket.refuse = ({ method, url }) =>

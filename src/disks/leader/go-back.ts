@@ -12,7 +12,15 @@ import { disksToReturnTo } from "../rules/vm-disk-sets.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { VmMove, VmPlacement } from "#model/vm/vm-placement.ts";
-import { effectiveSpecOf, findVolumeReport, hasArrived, isMissing, isOwn, type VolumeDisk, volumesOf } from "../rules/vm-volumes.ts";
+import {
+  effectiveSpecOf,
+  findVolumeReport,
+  hasArrived,
+  isMissing,
+  isOwn,
+  type VolumeDisk,
+  volumesOf,
+} from "../rules/vm-volumes.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { type PlacementWrite, recordsOf, versionedVolume, type VolumeWrite } from "#store/writes/placement-write.ts";
@@ -43,7 +51,12 @@ export function planGoingBack(
  * Older disks give a released volume other content, so its file needs another ID. A node that returns with the earlier
  * file would otherwise count as a copy.
  */
-export function renewReleasedFiles(view: StoreView, placement: VmPlacement, older: DiskSet, timeMs: number): Attachments {
+export function renewReleasedFiles(
+  view: StoreView,
+  placement: VmPlacement,
+  older: DiskSet,
+  timeMs: number,
+): Attachments {
   const cause = { reason: "its VM went back to older disks", timeMs };
   const volumes: VolumeWrite[] = [];
   const disks = placement.volumes.map((disk) => {
@@ -69,7 +82,9 @@ export function planReturn(view: StoreView, vm: Vm, timeMs: number): PlacementWr
   const disks = disksToReturnTo(placement, status);
   if (disks === undefined || whyNoRoom(view, vm, disks) !== undefined) return undefined;
   // A volume that has arrived since would be left behind.
-  if (volumesOf(vm).some((disk) => isAffected(disk, disks) && !isOwn(disk) && !disks.volumeIds.includes(disk.volume.id)))
+  if (
+    volumesOf(vm).some((disk) => isAffected(disk, disks) && !isOwn(disk) && !disks.volumeIds.includes(disk.volume.id))
+  )
     return undefined;
   return planGoingBack(view, placement, disks, { timeMs, trace: undefined });
 }

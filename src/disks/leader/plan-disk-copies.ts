@@ -21,7 +21,14 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { pendingOf, placementSnapshot } from "#control/scheduler/placement-snapshot.ts";
 import { damageOf } from "#control/scheduler/plan-moves.ts";
 import { createPlacementPlanner, type PlacementPlanner } from "#control/scheduler/plan-placements.ts";
-import { effectiveSpecOf, findVolumeReport, isMissing, isSettled, type VolumeDisk, volumesOf } from "../rules/vm-volumes.ts";
+import {
+  effectiveSpecOf,
+  findVolumeReport,
+  isMissing,
+  isSettled,
+  type VolumeDisk,
+  volumesOf,
+} from "../rules/vm-volumes.ts";
 
 export interface DiskCopyPlan {
   /** A copy is refused if no node is suitable. It ends if it is damaged, or if its node cannot keep it. */

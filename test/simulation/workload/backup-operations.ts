@@ -71,6 +71,7 @@ export const backupOperations: readonly Operation[] = [
   aboutBackup(method.verifyBackup, 1, ({ random }, { id }) => ({ backup: { name: id }, boot: random.chance(0.6) })),
   aboutBackup(method.getBackup, 0.3, (_scene, { id }) => ({ backup: { name: id } })),
   aboutBackup(method.deleteBackup, 0.5, (_scene, { id }) => ({ name: id })),
+  aboutBackup(method.clearBackupTarget, 0.2, (_scene, { target }) => ({ name: target })),
   aboutJob(method.cancelBackupJob, 1),
   aboutJob(method.watchBackupJob, 1),
   operation(method.pruneBackups, 0.3, (scene) => {
