@@ -27,7 +27,12 @@ test("a node may fetch a volume only while the leader wants a new file on it", (
 });
 
 test("a node removes what a transfer has left of an older file before the cluster forgets that file", async () => {
-  const diskSets = ["complete", "partial"].map((id) => ({ nodeId: "own", id, state: "older" }));
+  const diskSets = ["complete", "partial"].map((id) => ({
+    nodeId: "own",
+    id,
+    state: "older",
+    hasData: id === "complete",
+  }));
   const after = create(VolumeSchema, { metadata: { id: "data" }, assigned: { diskSets } });
   const removed: string[] = [];
   const reported = Promise.withResolvers<readonly string[]>();
