@@ -22,7 +22,7 @@ export function createReconcilers(
   timekeeper: Timekeeper,
 ) {
   const { store, clock, telemetry } = options;
-  const { expiry, present } = timekeeper;
+  const { expiry } = timekeeper;
   const shared = { ...options, placements: createPlacementRepository(store) };
   const nodes = createNodeRepository(store);
   return [
@@ -39,7 +39,7 @@ export function createReconcilers(
     createHistoryReconciler(store, clock),
     createOperationReconciler({
       clock,
-      present,
+      expiry,
       logger: telemetry.logger,
       operations: createOperationRepository(store),
     }),

@@ -4,16 +4,19 @@
  *
  * Leases cannot do this job: one for each record would double the writes, and a shared one would delete a day's records
  * at once.
+ *
+ * Any server dates a record, and its clock may be wrong. So dates only sort the records into hours, and the leader
+ * measures the age of each hour from its newest revision on.
  */
 import type { Clock } from "#base/clock.ts";
 import { largestOf } from "#base/shares.ts";
-import { leastAgeMs } from "#model/cluster/measured-time.ts";
-import { OPERATION_RETENTION_MS, type OperationRepository } from "#store/writes/operations.ts";
+import { OPERATION_RETENTION_MS, type OperationRepository, type RecordedOperation } from "#store/writes/operations.ts";
 import type { Logger } from "#telemetry/port.ts";
-import type { Timekeeper } from "./expiry.ts";
+import type { Expiry } from "./expiry.ts";
 import { nothingDone, outcomeOf, type Reconciler } from "./reconciler.ts";
 
-export interface OperationReconcilerOptions extends Pick<Timekeeper, "present"> {
+export interface OperationReconcilerOptions {
+  readonly expiry: Expiry;
   readonly operations: OperationRepository;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -22,24 +25,37 @@ export interface OperationReconcilerOptions extends Pick<Timekeeper, "present"> 
 }
 
 const PERIOD_MS = 600_000;
+const HOUR_MS = 3_600_000;
 export const MAXIMUM_OPERATION_BYTES = 2 ** 30;
 
 export function createOperationReconciler(options: OperationReconcilerOptions): Reconciler {
-  const { operations, clock, present, logger, maximumBytes = MAXIMUM_OPERATION_BYTES } = options;
+  const { operations, clock, expiry, logger, maximumBytes = MAXIMUM_OPERATION_BYTES } = options;
   /** Only projects whose retention is shorter than usual have an entry. */
   const retentions = new Map<string, number>();
   const retentionOf = (project: string): number => retentions.get(project) ?? OPERATION_RETENTION_MS;
+  /** The last sweep found that the records of these hours are old, up to these revisions. */
+  let oldRevisions = new Map<number, bigint>();
   let nextSweepMs = 0;
+
+  function isOver([hour, revision]: readonly [number, bigint]): boolean {
+    const subject = `the operations of hour ${hour} up to revision ${revision}`;
+    return expiry({ subject, startTimeMs: hour * HOUR_MS, durationMs: OPERATION_RETENTION_MS }) <= 0;
+  }
 
   return {
     name: "operations",
     async reconcile({ term }) {
-      const now = present();
-      if (now === undefined || clock.monotonicMs() < nextSweepMs) return nothingDone;
-      // A full store is worse than a retry that is not recognized, so the clock is believed for a project with too many.
-      const isOld = (project: string, timeMs: number): boolean =>
-        (retentions.has(project) ? now.nowMs - timeMs : leastAgeMs(timeMs, now)) > retentionOf(project);
+      if (clock.monotonicMs() < nextSweepMs) return nothingDone;
+      const newestRevisions = new Map<number, bigint>();
+      function isOld({ project, timeMs, revision }: RecordedOperation): boolean {
+        const hour = Math.floor(timeMs / HOUR_MS);
+        if (revision <= (oldRevisions.get(hour) ?? 0n)) return true;
+        if (revision > (newestRevisions.get(hour) ?? 0n)) newestRevisions.set(hour, revision);
+        // A full store is worse than a retry that is not recognized, so the clock is believed for a project with too many.
+        return retentions.has(project) && clock.now() - timeMs > retentionOf(project);
+      }
       const { removed, remainingBytes } = await operations.removeOld(term, isOld);
+      oldRevisions = new Map(newestRevisions.entries().filter(isOver));
       const fill = remainingBytes.values().reduce((sum, bytes) => sum + bytes, 0) / maximumBytes;
       const [largest = ""] = largestOf(remainingBytes, ([, bytes]) => bytes) ?? [];
       for (const project of fill > 1 ? [largest] : [...retentions.keys()]) {
@@ -56,6 +72,8 @@ export function createOperationReconciler(options: OperationReconcilerOptions): 
     },
     termEnded() {
       retentions.clear();
+      oldRevisions.clear();
+      nextSweepMs = 0;
     },
   };
 }

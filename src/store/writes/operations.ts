@@ -139,6 +139,13 @@ export function operationIdReused(operationId: string, what: string): BlixardErr
   });
 }
 
+export interface RecordedOperation {
+  readonly project: string;
+  /** It is by the clock of the server that took the request. */
+  readonly timeMs: number;
+  readonly revision: bigint;
+}
+
 export type OperationRepository = ReturnType<typeof createOperationRepository>;
 
 const PAGE_SIZE = 500;
@@ -149,7 +156,7 @@ export function createOperationRepository(store: KeyValueStore) {
      * Deletes the records of old operations. Returns the size of the others, by project.
      * @throws BlixardError NOT_LEADER, STORE_*
      */
-    async removeOld(term: LeaderTerm, isOld: (project: string, timeMs: number) => boolean) {
+    async removeOld(term: LeaderTerm, isOld: (operation: RecordedOperation) => boolean) {
       const { signal } = term;
       const remainingBytes = new Map<string, number>();
       let removed = 0;
@@ -162,7 +169,7 @@ export function createOperationRepository(store: KeyValueStore) {
           const { project } = splitQualifiedName(parseKey(entry.key)?.parts[0]?.replace("~", "/") ?? "");
           // The key of an unreadable record still proves that the operation has happened.
           const timeMs = unlessThrown(() => operationCodec.decode(entry).value.timeMs) ?? Infinity;
-          if (isOld(project, timeMs)) old.push(entry);
+          if (isOld({ project, timeMs, revision: entry.modRevision })) old.push(entry);
           else addCount(remainingBytes, project, entry.key.length + entry.value.length);
         }
         const deletions = old.map((entry) => ({
