@@ -25,7 +25,7 @@ import { isEnding } from "#model/vm/vm-intent.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 import type { VmIntent, VmRequest, VmStatus } from "#model/vm/vm.ts";
 import { addPlacement } from "#model/vm/vm-history.ts";
-import type { StoreView } from "#store/cache/store-view.ts";
+import type { StoredIntent, StoreView } from "#store/cache/store-view.ts";
 import { compareAges } from "#store/cache/vm-index.ts";
 import { type PlacementWrite, recordsOf, toPlacementWrite, type VmRecords } from "#store/writes/placement-write.ts";
 import type { ManualSpan, SpanLink, Telemetry } from "#telemetry/port.ts";
@@ -167,15 +167,15 @@ function* vmIdsToPlace(
   yield* moves.keys();
   if (scope !== undefined) {
     const isUnplaced = (vmId: string): boolean => view().placements.get(vmId)?.value.nodeId === undefined;
-    const changed = [...scope].filter(isUnplaced).flatMap((vmId) => view().intents.get(vmId)?.value ?? []);
-    for (const { id } of changed.toSorted(compareAges)) yield id;
+    const changed = [...scope].filter(isUnplaced).flatMap((vmId) => view().intents.get(vmId) ?? []);
+    for (const { value } of changed.toSorted(compareAges)) yield value.id;
     return;
   }
   // In portions, because the view changes while the caller works.
-  let last: VmIntent | undefined;
+  let last: StoredIntent | undefined;
   do {
-    const portion: readonly VmIntent[] = view().unplacedVms.from(last).take(PORTION).toArray();
-    for (const { id } of portion) if (id !== last?.id) yield id;
+    const portion: readonly StoredIntent[] = view().unplacedVms.from(last).take(PORTION).toArray();
+    for (const { value } of portion) if (value.id !== last?.value.id) yield value.id;
     last = portion.length < PORTION ? undefined : portion.at(-1);
   } while (last !== undefined);
 }
@@ -373,7 +373,7 @@ function createQueueMetrics(telemetry: Telemetry, clock: Clock) {
 
   return {
     show({ unplacedVms }: StoreView, moving: number): void {
-      const [oldest] = unplacedVms.from().take(1);
+      const [oldest] = unplacedVms.from().map(({ value }) => value);
       if (oldest?.id !== first.vmId) first = { vmId: oldest?.id ?? "", sinceMs: clock.monotonicMs() };
       const ageMs = oldest && Math.max(clock.now() - oldest.createTimeMs, clock.monotonicMs() - first.sinceMs);
       set(moving + unplacedVms.size, unplacedVms.size, ageMs ?? 0);

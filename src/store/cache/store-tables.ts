@@ -209,7 +209,7 @@ function createVmTables(monotonicMs: () => number, wholeView: () => StoreView) {
 
   const tables = {
     vms(vmId, _, entry) {
-      vmIndex.setIntent(vmId, entry && decode(vmIntentCodec, entry));
+      vmIndex.setIntent(vmId, entry && { ...decode(vmIntentCodec, entry), createRevision: entry.createRevision });
       return refreshVm(vmId);
     },
     placements: recordsIn(placements, (entry) => decode(placementCodec, entry), refreshVm),

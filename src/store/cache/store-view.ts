@@ -41,6 +41,11 @@ export interface SeenMemberReport extends MemberReport {
 /** A node has reported a VM for which it has no assignment. */
 export type Orphan = VmStatus & { readonly nodeId: string };
 
+export interface StoredIntent extends Versioned<VmIntent> {
+  /** It orders VMs by their age, whatever the clocks of their servers showed. */
+  readonly createRevision: bigint;
+}
+
 export interface Leader extends LeaseHolder {
   /** Identifies the term. */
   readonly createRevision: bigint;
@@ -65,7 +70,7 @@ export interface StoreView extends KindView {
   /** Returns the groups and services whose history has the VM as a member. */
   historyIdsOf(vmId: string): ReadonlySet<string>;
 
-  readonly intents: ReadonlyMap<string, Versioned<VmIntent>>;
+  readonly intents: ReadonlyMap<string, StoredIntent>;
   readonly placements: ReadonlyMap<string, Versioned<VmPlacement>>;
   /** These VMs are deleted, but nodes still have something of them. They are not among the `intents`. */
   readonly trashedVms: ReadonlyMap<string, Versioned<VmIntent>>;
@@ -76,7 +81,7 @@ export interface StoreView extends KindView {
   /** IDs of VMs whose new settings have yet to prove themselves. */
   readonly unprovedVmIds: ReadonlySet<string>;
   /** VMs without a node, oldest first. */
-  readonly unplacedVms: SortedItems<VmIntent>;
+  readonly unplacedVms: SortedItems<StoredIntent>;
   /** Placed VMs by their labels. */
   readonly neighbours: Pick<NeighbourIndex, "of">;
   /**

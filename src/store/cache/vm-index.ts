@@ -14,7 +14,7 @@ import type { Versioned } from "../records/record-codec.ts";
 import { createNeighbourIndex, type Neighbour } from "./neighbour-index.ts";
 import { compareStrings, createSortedSet } from "./sorted-set.ts";
 import { createSpareImageIndex } from "./spare-images.ts";
-import type { StoreView } from "./store-view.ts";
+import type { StoredIntent, StoreView } from "./store-view.ts";
 import { DEFAULT_PROJECT, qualifiedName } from "#model/project.ts";
 import { holdsQuota, keptBytesOfVm, noUsage, usageOfVm } from "#model/quota.ts";
 import { keysOfLabels } from "#model/network/selector-keys.ts";
@@ -24,7 +24,7 @@ const noVms: ReadonlySet<string> = new Set();
 const nothingAllocated: NodeAllocation = { ...noUsage, stopped: noUsage };
 
 export function createVmIndex() {
-  const intents = new Map<string, Versioned<VmIntent>>();
+  const intents = new Map<string, StoredIntent>();
   const trashedVms = new Map<string, Versioned<VmIntent>>();
   const expiring = new Set<string>();
   const unproved = new Set<string>();
@@ -33,7 +33,7 @@ export function createVmIndex() {
   const owners = createOwnerIndex(joined);
   const labels = createLabelIndex();
   const spareImages = createSpareImageIndex();
-  const places = createPlaceIndex();
+  const places = createPlaceIndex(intents);
   const totals = createTotals();
   const neighbours = createNeighbourIndex();
   let roomRevision = 0;
@@ -91,7 +91,7 @@ export function createVmIndex() {
       vms: () => joined.values(),
     } satisfies Partial<StoreView>,
     /** Call `refresh` afterwards. */
-    setIntent(vmId: string, stored: Versioned<VmIntent> | undefined): void {
+    setIntent(vmId: string, stored: StoredIntent | undefined): void {
       const isTrashed = stored?.value.isDeletionComplete === true;
       const intent = isTrashed ? undefined : stored;
       setOrDelete(trashedVms, vmId, isTrashed ? stored : undefined);
@@ -168,10 +168,20 @@ function createLabelIndex() {
 }
 
 /** Knows which VMs wait for a node, and which are on each node. */
-function createPlaceIndex() {
+function createPlaceIndex(intents: ReadonlyMap<string, StoredIntent>) {
   const idsByNode = new Map<string, Set<string>>();
   const unplaced = createSortedSet(compareAges);
+  /** It has the items of `unplaced`, because `intents` changes before a VM is removed here. */
+  const unplacedById = new Map<string, StoredIntent>();
   const starting = new Set<string>();
+
+  function setUnplaced(vmId: string, after: StoredIntent | undefined): void {
+    const before = unplacedById.get(vmId);
+    if (before !== undefined) unplaced.delete(before);
+    if (after !== undefined) unplaced.add(after);
+    setOrDelete(unplacedById, vmId, after);
+  }
+
   return {
     view: {
       unplacedVms: unplaced,
@@ -181,14 +191,14 @@ function createPlaceIndex() {
     add(vm: Vm): void {
       const { id } = vm.intent;
       const nodeId = vm.placement?.nodeId;
-      if (nodeId === undefined) return unplaced.add(vm.intent);
+      if (nodeId === undefined) return setUnplaced(id, intents.get(id));
       addIn(idsByNode, nodeId, id);
       if (startingStates.has(vm.status.state)) starting.add(id);
     },
     remove(vm: Vm): void {
       const { id } = vm.intent;
       const nodeId = vm.placement?.nodeId;
-      if (nodeId === undefined) return unplaced.delete(vm.intent);
+      if (nodeId === undefined) return setUnplaced(id, undefined);
       starting.delete(id);
       deleteIn(idsByNode, nodeId, id);
     },
@@ -278,9 +288,13 @@ export function compareNames(left: Named, right: Named): number {
   );
 }
 
-/** Sorts the oldest first. */
-export function compareAges(left: VmIntent, right: VmIntent): number {
-  return left.createTimeMs - right.createTimeMs || compareStrings(left.id, right.id);
+/** Sorts the oldest first. Times only order the VMs that were stored together, because a clock may have been wrong. */
+export function compareAges(left: StoredIntent, right: StoredIntent): number {
+  return (
+    Number(left.createRevision - right.createRevision) ||
+    left.value.createTimeMs - right.value.createTimeMs ||
+    compareStrings(left.value.id, right.value.id)
+  );
 }
 
 function addShare(share: VmShare, { vcpus, memoryBytes, diskBytes }: NodeResources, sign: 1 | -1): VmShare {

@@ -192,6 +192,15 @@ scenario("the age of the queue grows while a VM from the future waits for a node
   assert.equal(Math.floor((scene.telemetry.value(schedulerQueueAge, {}) ?? 0) / 60), 1);
 });
 
+scenario("a pending VM from the future gets free room before a younger one", ONE, async (scene) => {
+  await scene.createVm("large", { vcpus: 12 });
+  await whileAhead(scene, () => scene.createVm("older", { vcpus: 12 }));
+  await scene.createVm("younger", { vcpus: 12 });
+  await scene.change("delete", "large");
+  await scene.pass();
+  assert.deepEqual([(await scene.vm("older")).state, (await scene.vm("younger")).state], ["running", "pending"]);
+});
+
 scenario("a VM that was refused in the future shows how much room its node has now", ONE, async (scene) => {
   await scene.createVm("large", { vcpus: 12 });
   const refused = await whileAhead(scene, () => scene.createVm("web", { vcpus: 8 }));
