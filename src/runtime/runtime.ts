@@ -252,6 +252,8 @@ export interface Machine {
   readonly vmId: string;
   readonly instanceId: string;
   readonly startTimeMs: number;
+  /** Returns the time since the start, on a clock that cannot jump. */
+  uptimeMs(): number;
   readonly pid: number | undefined;
   readonly publishedPorts: readonly PublishedPort[];
   /** The guest was given this virtual hardware. It is absent if that is unknown. */
@@ -449,7 +451,6 @@ export interface GuestBoot {
 }
 
 export interface MachineUsage {
-  readonly uptimeSeconds: number;
   /** CPU time of the hypervisor process by mode. */
   readonly cpuSeconds: { readonly user: number; readonly system: number };
   readonly memoryResidentBytes: number;

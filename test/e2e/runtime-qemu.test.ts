@@ -70,8 +70,8 @@ describe("the QEMU runtime", () => {
     );
 
     // Its usage.
-    const usage = await machine.usage();
-    assert.ok(usage.cpuSeconds.user > 0.2 && usage.memoryResidentBytes > 30e6 && usage.uptimeSeconds > 0.5);
+    const [usage, uptimeMs] = [await machine.usage(), machine.uptimeMs()];
+    assert.ok(usage.cpuSeconds.user > 0.2 && usage.memoryResidentBytes > 30e6 && uptimeMs > 500);
     assert.ok((usage.cpuWaitSeconds ?? 0) > 0);
     assert.deepEqual(
       usage.disks.map((disk) => disk.name),
@@ -116,7 +116,7 @@ describe("the QEMU runtime", () => {
     );
     const readyAgain = await nextEvent(again.events[Symbol.asyncIterator]());
     assert.ok(readyAgain.kind === "ready" && readyAgain.boot?.bootId === ready.boot.bootId);
-    assert.ok((await again.usage()).uptimeSeconds > usage.uptimeSeconds);
+    assert.ok((await again.usage()).cpuSeconds.user >= usage.cpuSeconds.user && again.uptimeMs() > uptimeMs);
     assert.ok((await again.guest.figures(context.signal)).memory.totalBytes > 80e6, "its agent answers the new daemon");
 
     // Readers of the log get output until the end of the guest.

@@ -196,6 +196,7 @@ export function aMachine(script: MachineScript): Machine {
     vmId,
     instanceId: `run-of-${vmId}`,
     startTimeMs: 1_699_999_000_000,
+    uptimeMs: () => 1_000_000,
     pid: 42,
     publishedPorts: [],
     events: stream.events,

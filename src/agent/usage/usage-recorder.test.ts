@@ -31,7 +31,6 @@ function createBench() {
         writeSeconds: seconds() / 50,
       });
       const usage = async () => ({
-        uptimeSeconds: seconds(),
         cpuSeconds: { user: seconds() / 2, system: 0 },
         memoryResidentBytes: 4096,
         disks: [{ name: "root", readBytes: 0, readOperations: 0, readSeconds: 0, ...written() }],

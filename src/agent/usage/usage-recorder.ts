@@ -36,6 +36,7 @@ export interface UsageRecorderOptions {
 export interface VmReading extends VmTotals {
   readonly vm: MeasuredVm;
   readonly timeMs: number;
+  readonly monotonicMs: number;
 }
 
 export interface UsageRecorder extends UsageReader {
@@ -48,7 +49,7 @@ export interface UsageRecorder extends UsageReader {
 
 /** The measurements of one run of a guest. */
 interface Run {
-  last?: VmReading & { readonly monotonicMs: number; readonly point: UsagePoint };
+  last?: VmReading & { readonly point: UsagePoint };
   /** A hypervisor or guest that hangs is asked again only after it has answered. */
   measuring?: Promise<void> | undefined;
   /** Undefined until the guest is asked for the first time. */
@@ -92,7 +93,7 @@ export function createUsageRecorder({ vms, readHost, charts, clock }: UsageRecor
     const totals = { usage: await machine.usage(), guest: run.guest };
     const timeMs = clock.now();
     const monotonicMs = clock.monotonicMs();
-    const intervalMs = run.last === undefined ? timeMs - machine.startTimeMs : monotonicMs - run.last.monotonicMs;
+    const intervalMs = run.last === undefined ? machine.uptimeMs() : monotonicMs - run.last.monotonicMs;
     const before = run.last ?? (intervalMs <= CURRENT_MS ? totalsAtStart(totals) : undefined);
     const point = { ...vmUsageBetween(before, totals, intervalMs / 1000), timeMs };
     run.last = { ...totals, vm, timeMs, monotonicMs, point };

@@ -27,7 +27,6 @@ import { createUsageRecorder } from "./usage-recorder.ts";
 import { observeVmUsage } from "./vm-usage-metrics.ts";
 
 const usage = (cpu: number): MachineUsage => ({
-  uptimeSeconds: 1,
   cpuSeconds: { user: cpu, system: 1 },
   memoryResidentBytes: 4096,
   cpuWaitSeconds: 2,
@@ -113,13 +112,14 @@ describe("usage metrics of VMs", () => {
     assert.ok((bench.telemetry.value(vmUptime, series("a")) ?? 0) >= 1000);
   });
 
-  test("have no uptime of a guest that was started while the clock was ahead", async () => {
+  test("have the true uptime of a guest that was started while the clock was wrong", async () => {
     const guest = vm("a", async () => usage(5));
     const bench = createBench([guest]);
-    bench.clock.setTime((guest.machine?.startTimeMs ?? 0) - 3_600_000);
-    await bench.collect();
-    assert.equal(bench.telemetry.value(vmUptime, series("a")), undefined);
-    assert.equal(bench.telemetry.value(vmCpuWaitTime, series("a")), 2);
+    for (const stepMs of [-3_600_000, 3_600_000]) {
+      bench.clock.setTime((guest.machine?.startTimeMs ?? 0) + stepMs);
+      await bench.collect();
+      assert.equal(bench.telemetry.value(vmUptime, series("a")), 1000);
+    }
   });
 
   test("have the bytes that the host has counted on a tap, whatever the guest says", async () => {

@@ -18,7 +18,7 @@ import {
   vmUsageAge,
   vmVcpuLimit,
 } from "#gen/telemetry/metrics.ts";
-import { type Clock, isInFuture } from "#base/clock.ts";
+import type { Clock } from "#base/clock.ts";
 import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
 import { recentUsage } from "#model/usage.ts";
 import type { GuestFigures } from "#runtime/guest-channel.ts";
@@ -57,13 +57,13 @@ export function observeVmUsage({ vms, recorder, clock, telemetry }: VmUsageMetri
     timeoutMs: recentUsage.stepMs + 2000,
     async collect(observer, signal) {
       await recorder.measure(signal);
-      for (const vm of assigned()) observeVm(observer, vm, recorder.lastReading(vm), clock.now());
+      for (const vm of assigned()) observeVm(observer, vm, recorder.lastReading(vm), clock);
     },
     subjects: { attribute: "blixard.vm.id", present: () => new Set(assigned().map(({ vmId }) => vmId)) },
   });
 }
 
-function observeVm(observer: Observer, vm: MeasuredVm, reading: VmReading | undefined, nowMs: number): void {
+function observeVm(observer: Observer, vm: MeasuredVm, reading: VmReading | undefined, clock: Clock): void {
   const attributes = vmAttributes(vm);
   if (vm.assignment !== undefined) {
     observer.observe(vmVcpuLimit, vm.assignment.spec.vcpus, attributes);
@@ -72,9 +72,10 @@ function observeVm(observer: Observer, vm: MeasuredVm, reading: VmReading | unde
   if (vm.machine === undefined) return;
   // Guests keep running while their node restarts, so their totals can be older than this process.
   const { startTimeMs } = vm.machine;
-  // A lasting 0 would look like a guest that restarts all the time.
-  if (!isInFuture(startTimeMs, nowMs)) observer.observe(vmUptime, Math.max(0, nowMs - startTimeMs) / 1000, attributes);
-  observer.observe(vmUsageAge, Math.max(0, nowMs - (reading?.timeMs ?? startTimeMs)) / 1000, attributes);
+  const uptimeMs = vm.machine.uptimeMs();
+  const readingAgeMs = reading === undefined ? uptimeMs : clock.monotonicMs() - reading.monotonicMs;
+  observer.observe(vmUptime, uptimeMs / 1000, attributes);
+  observer.observe(vmUsageAge, readingAgeMs / 1000, attributes);
   if (reading === undefined) return;
   const { cpuSeconds, cpuWaitSeconds, cpuThrottledSeconds: throttled, memoryResidentBytes, disks } = reading.usage;
   observer.observe(vmCpuTime, cpuSeconds.user, { ...attributes, "cpu.mode": "user" }, startTimeMs);

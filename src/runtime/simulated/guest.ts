@@ -33,6 +33,7 @@ export class Guest implements SimulatedGuest {
   readonly vmId: string;
   readonly request: LaunchRequest;
   readonly startTimeMs: number;
+  readonly startMonotonicMs: number;
   readonly number: number;
   readonly isSilent: boolean;
   readonly firstLease: "none" | "node";
@@ -68,6 +69,7 @@ export class Guest implements SimulatedGuest {
     this.vmId = request.vmId;
     this.isNetworkHeld = request.holdsNetwork === true;
     this.startTimeMs = host.clock.now();
+    this.startMonotonicMs = host.clock.monotonicMs();
     this.jobs = new GuestJobs(host, request.instanceId, () => this.#finishWrite());
     this.firstLease = host.guardian.firstLeaseOf(request);
     this.number = host.nextNumber();

@@ -123,6 +123,7 @@ export function createMachine(daemon: Daemon, guest: Guest): SimulatedMachine {
     vmId,
     instanceId,
     startTimeMs: guest.startTimeMs,
+    uptimeMs: () => host.clock.monotonicMs() - guest.startMonotonicMs,
     pid: undefined,
     publishedPorts: ports.map((port) => ({
       ...port,
@@ -174,8 +175,7 @@ export function createMachine(daemon: Daemon, guest: Guest): SimulatedMachine {
     },
     async usage() {
       guest.refuseWhenGone();
-      const uptimeSeconds = (host.clock.now() - guest.startTimeMs) / 1000;
-      return { uptimeSeconds, cpuSeconds: { user: 0, system: 0 }, memoryResidentBytes: 0, disks: [] };
+      return { cpuSeconds: { user: 0, system: 0 }, memoryResidentBytes: 0, disks: [] };
     },
     hindrance: async () => hindranceOf(guest),
     console: () => Promise.reject(notSimulated("console")),

@@ -25,7 +25,7 @@ interface MeasuredMachine {
 }
 
 /** @throws BlixardError HYPERVISOR_UNRESPONSIVE if the process has ended */
-export async function readMachineUsage(machine: MeasuredMachine): Promise<Omit<MachineUsage, "uptimeSeconds">> {
+export async function readMachineUsage(machine: MeasuredMachine): Promise<MachineUsage> {
   const { pid, note, execute } = machine;
   const blockStats = note.disks.length === 0 ? [] : await query(execute, "query-blockstats");
   const stat = pid === undefined ? undefined : readProcessStat(pid);

@@ -128,6 +128,7 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
     vmId,
     instanceId,
     startTimeMs,
+    uptimeMs: () => ageSecondsOf(report) * 1000,
     note,
     pid: report.identity?.pid,
     publishedPorts: note.publishedPorts,
@@ -201,7 +202,7 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
     setLimits: async (limits) => applyLimits({ instanceId, note, execute, guardian: await client() }, limits),
     async usage() {
       const pid = state.phase === "ended" ? undefined : report.identity?.pid;
-      return { ...(await readMachineUsage({ vmId, pid, note, execute })), uptimeSeconds: ageSecondsOf(report) };
+      return readMachineUsage({ vmId, pid, note, execute });
     },
     async hindrance() {
       if (pause.isHalted || isFrozen(state.freeze)) return "halted";
