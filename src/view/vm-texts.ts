@@ -208,7 +208,7 @@ export function pendingText({ name: vm, project, pending }: Vm): string {
 
 /** Settings whose effect depends on the image, the node or other settings. */
 function appliedTexts(vm: Vm, spec: VmSpec): Partial<Record<VmFieldName, string>> {
-  const { imageDiskBytes, status, createTime, effectiveDiskCopies } = vm;
+  const { imageDiskBytes, status, effectiveDiskCopies } = vm;
   const guest = { spec, imageDiskBytes: Number(imageDiskBytes) };
   const defaultText = (timeoutOf: typeof stopTimeoutOf): string => {
     const usual = formatDuration(timeoutOf(guest, "kvm"));
@@ -220,7 +220,7 @@ function appliedTexts(vm: Vm, spec: VmSpec): Partial<Record<VmFieldName, string>
   const { machine } = status ?? {};
   return {
     ...(machine && { machine: machine.machineType, cpu: cpuText(spec.cpu, machine.cpu) }),
-    ...(spec.lifetimeMs > 0 && { lifetimeMs: lifetimeText(timestampMs(createTime) ?? 0, spec) }),
+    ...(spec.lifetimeMs > 0 && { lifetimeMs: lifetimeText(vm, spec) }),
     ...(spec.bootTimeoutMs === 0 && { bootTimeoutMs: defaultText(bootTimeoutOf) }),
     ...(spec.stopTimeoutMs === 0 && { stopTimeoutMs: defaultText(stopTimeoutOf) }),
     ...(vm.volumes.length > 0 && { volumes: vm.volumes.map(volumeText).join(", ") }),
@@ -230,8 +230,9 @@ function appliedTexts(vm: Vm, spec: VmSpec): Partial<Record<VmFieldName, string>
   };
 }
 
-function lifetimeText(createTimeMs: number, { lifetimeMs, protect }: VmSpec): string {
-  const end = secondText(timestampFromMs(createTimeMs + lifetimeMs));
+function lifetimeText({ createTime, expireTime }: Vm, { lifetimeMs, protect }: VmSpec): string {
+  // Nobody measures the lifetime of a protected VM, and a server of 0.1.0 does not say when one ends.
+  const end = secondText(expireTime ?? timestampFromMs((timestampMs(createTime) ?? 0) + lifetimeMs));
   const then =
     protect === true ? `it ends at ${end}, but the VM is kept while it is protected` : `it is deleted at ${end}`;
   return `${formatDuration(lifetimeMs)}: ${then}`;

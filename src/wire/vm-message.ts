@@ -21,7 +21,7 @@ import { needsStop } from "#model/vm/vm-intent.ts";
 import { differingSettings, findRootChange } from "#model/vm/vm-update.ts";
 import { creationOf, statusWithHistory } from "#model/vm/vm-history.ts";
 import { areVolumesSettled, effectiveSpecOf, isOwn, volumesOf, warningsOf } from "#disks/rules/vm-volumes.ts";
-import { timeToMessage, traceCodec } from "./common-codec.ts";
+import { optionalTimeToMessage, timeToMessage, traceCodec } from "./common-codec.ts";
 import { desiredVmStateCodec } from "./enum-codec.ts";
 import { vmSpecToReply } from "./vm-spec-codec.ts";
 import { vmStatusToMessage } from "./vm-status-codec.ts";
@@ -38,12 +38,17 @@ const migrationToMessage = mapModel<VmMigration>().oneWayTo(VmMigrationSchema, {
 const volumeToMessage = mapModel<VmDisk & DiskVolume>().oneWayTo(VmVolumeSchema);
 const diskCopyToMessage = mapModel<VmDiskCopy>().oneWayTo(VmDiskCopySchema, { nodeId: { property: "toNodeId" } });
 
-export function vmToMessage(vm: Vm): VmMessage {
+export interface ShownVm extends Vm {
+  /** Its lifetime ends then. */
+  readonly expireTimeMs?: number | undefined;
+}
+
+export function vmToMessage(vm: ShownVm): VmMessage {
   return Object.assign(listedVmToMessage(vm), { metadata: metadataOf(vm.intent) });
 }
 
 /** Omits the metadata, which repeats other fields and would make a list much larger. */
-export function listedVmToMessage(vm: Vm): VmMessage {
+export function listedVmToMessage(vm: ShownVm): VmMessage {
   const { intent, placement, status } = vm;
   const effective = effectiveSpecOf(vm);
   const { move, migration, diskCopy, nextDiskCopy } = placement ?? {};
@@ -60,6 +65,7 @@ export function listedVmToMessage(vm: Vm): VmMessage {
     desiredState: desiredVmStateCodec.toWire(intent.desiredState),
     generation: BigInt(intent.generation),
     createTime: timeToMessage(intent.createTimeMs),
+    expireTime: optionalTimeToMessage(vm.expireTimeMs),
     // The time is that of the last state that the node has reported, not that of its loss.
     status: status.state === "lost" ? { ...shown, stateTime: undefined } : shown,
     origin: intent.origin && trace.toWire(intent.origin),
@@ -131,6 +137,7 @@ export function estimateVmBytes({ intent, placement, status }: Vm): number {
   bytes += 3 * (status.message.length + (status.lastExit?.detail.length ?? 0));
   if (status.machine !== undefined) bytes += 32 + status.machine.cpu.length;
   for (const warning of warningsOf({ intent, placement, status })) bytes += 4 + 3 * warning.length;
+  if (spec.lifetimeMs > 0) bytes += 16;
   if (intent.release !== undefined) bytes += 40 + 3 * intent.release.reason.length;
   bytes += 3 * (placement?.migration?.failure.length ?? 0);
   for (const { nodeId, reason } of olderDisksOf(placement)) bytes += 200 + nodeId.length + 3 * reason.length;

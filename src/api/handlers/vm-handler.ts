@@ -12,8 +12,9 @@ import type { Vm } from "#model/vm/vm.ts";
 import { requireSteadyVolumes, type SnapshotChange } from "#disks/rules/vm-snapshot.ts";
 import { networkInputFromMessage } from "#wire/vm-network-codec.ts";
 import { vmSpecInputFromMessage } from "#wire/vm-spec-codec.ts";
-import { estimateVmBytes, listedVmToMessage, vmToMessage } from "#wire/vm-message.ts";
+import { estimateVmBytes, listedVmToMessage, type ShownVm, vmToMessage } from "#wire/vm-message.ts";
 import { findVm } from "#store/cache/find.ts";
+import { endOfLifetime } from "#store/cache/measured-periods.ts";
 import { createSnapshotQuota } from "#disks/leader/snapshot-quota.ts";
 import { vmSnapshotMapping } from "#wire/vm-snapshot-codec.ts";
 import { principalOf, requestOf } from "../call/call.ts";
@@ -86,8 +87,10 @@ export function createVmHandler(ports: ServerPorts): ServiceImpl<typeof VmServic
   };
 }
 
-function asShown({ cache, clock }: ServerPorts, vm: Vm): Vm {
-  return withCrashWarning({ ...vm, intent: withNewestSecrets(cache.snapshot(), vm.intent) }, clock.now());
+function asShown({ cache, clock }: ServerPorts, vm: Vm): ShownVm {
+  const view = cache.snapshot();
+  const shown = withCrashWarning({ ...vm, intent: withNewestSecrets(view, vm.intent) }, clock.now());
+  return { ...shown, expireTimeMs: endOfLifetime(view, vm) };
 }
 
 /** The cache answers these methods. */

@@ -9,7 +9,7 @@ import type { Vm, VmOperation, VmOperationKind } from "#model/vm/vm.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import { planRestart } from "#model/vm/restart-policy.ts";
 import { exitsOf } from "#model/vm/vm-history.ts";
-import { expireTimeOf } from "#model/vm/vm-lifetime.ts";
+import { endOfLifetime } from "#store/cache/measured-periods.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { reasonOfReturn } from "../apply/run/lineage.ts";
 import { nodeEntries } from "./node-events.ts";
@@ -17,7 +17,7 @@ import { actorOf, type Explanation, fromHistory, inOrder, SAME_MOMENT_MS, type T
 import { describeVmDisk, effectiveSpecOf, isLeaving, volumesOf } from "#disks/rules/vm-volumes.ts";
 import { livenessWarningOf } from "#model/liveness/liveness.ts";
 
-export type VmHistoryView = Pick<StoreView, "applies" | "nodeHistories" | "policy" | "status">;
+export type VmHistoryView = Pick<StoreView, "applies" | "measuredTime" | "nodeHistories" | "policy" | "status">;
 
 /** Node events that do not affect guests. */
 const unimportantKinds: ReadonlySet<string> = new Set(["joined", "restarted", "became_server", "became_agent"]);
@@ -26,7 +26,7 @@ export function explainVm(view: VmHistoryView, vm: Vm): Explanation {
   const { intent } = vm;
   const placements = placementsOf(vm).toReversed();
   return {
-    summary: summarize(vm, placements) + livenessSentence(vm) + lifetimeSentence(vm),
+    summary: summarize(vm, placements) + livenessSentence(vm) + lifetimeSentence(view, vm),
     entries: inOrder([
       ...failedRelease(vm),
       ...fromHistory(intent.operations.map(operationEntry)),
@@ -280,8 +280,8 @@ function currentState(view: VmHistoryView, { intent, status }: Vm): readonly Tim
   return [{ timeMs: stateTimeMs, kind: state, actor: `node ${nodeId}`, message: text, reasons, trace: undefined }];
 }
 
-function lifetimeSentence({ intent }: Vm): string {
-  const timeMs = expireTimeOf(intent);
+function lifetimeSentence(view: VmHistoryView, vm: Vm): string {
+  const timeMs = endOfLifetime(view, vm);
   if (timeMs === undefined) return "";
   return `. Its lifetime ends at ${new Date(timeMs).toISOString().replace(/\.\d+Z$/, "Z")}, when it is deleted`;
 }

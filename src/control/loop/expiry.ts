@@ -6,23 +6,15 @@
  *
  * What has only a date, such as a backup, is judged by the wall clock together with all its jumps, which are saved too.
  */
-import { hash } from "node:crypto";
 import type { Clock } from "#base/clock.ts";
-import { followClock, JUMP_MS, type MeasuredTime, type Present } from "#model/cluster/measured-time.ts";
+import { followClock, type MeasuredTime, type Period, type Present } from "#model/cluster/measured-time.ts";
+import { keyOfPeriod } from "#store/cache/measured-periods.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { measuredTimeKey } from "#store/kv/keys.ts";
 import { transactInTerm } from "#store/kv/leader-term.ts";
 import { measuredTimeCodec } from "#store/records/codecs.ts";
 import { putRecord, readRecord, unchanged } from "#store/writes/transaction-parts.ts";
 import { nothingDone, type Reconciler } from "./reconciler.ts";
-
-export interface Period {
-  /** It is unique: `the lifetime of VM 1a2b`. */
-  readonly subject: string;
-  /** It only tells this period from an earlier one of its subject. */
-  readonly startTimeMs: number;
-  readonly durationMs: number;
-}
 
 /** Returns the ms that are left. The period is over if they are not positive. Ask from its beginning, every few minutes. */
 export type Expiry = (period: Period) => number;
@@ -43,7 +35,6 @@ const IDLE_INTERVAL_MS = JUMP_MS / 2;
 const MAXIMUM_IDLE_SAVES = 15;
 /** They take 700 KiB. Younger ones are saved when there is room. */
 const MAXIMUM_SAVED_PERIODS = 32_000;
-const KEY_LENGTH = 12;
 
 type SavedClock = Omit<MeasuredTime, "seconds">;
 
@@ -53,11 +44,10 @@ export function createTimekeeper(store: KeyValueStore, clock: Clock): Timekeeper
   let saved: { readonly clock: SavedClock; readonly isEmpty: boolean; readonly monotonicMs: number } | undefined;
   let nextSaveMs = 0;
 
-  const expiry: Expiry = ({ subject, startTimeMs, durationMs }) => {
-    const key = hash("sha256", `${subject} ${startTimeMs}`, "base64url").slice(0, KEY_LENGTH);
-    const watch = measuredPeriods.getOrInsert(key, { beginMs: clock.monotonicMs(), idleSaves: 0 });
+  const expiry: Expiry = (period) => {
+    const watch = measuredPeriods.getOrInsert(keyOfPeriod(period), { beginMs: clock.monotonicMs(), idleSaves: 0 });
     watch.idleSaves = 0;
-    return watch.beginMs + durationMs - clock.monotonicMs();
+    return watch.beginMs + period.durationMs - clock.monotonicMs();
   };
 
   /** Adds what earlier leaders have measured, and returns the seconds of all periods that are still asked for. */

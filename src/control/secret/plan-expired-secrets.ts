@@ -2,10 +2,9 @@
 import { TRASH } from "#kinds/kind.ts";
 import { secretKind, type StoredSecret } from "#kinds/declared/secret/secret.ts";
 import { hasValue } from "#model/secret/secret-value.ts";
-import { TRASH_MS } from "#disks/rules/disk-set.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { listTrash } from "#store/cache/trash-content.ts";
-import { deletionTimeMs, type SecretEntry } from "#store/cache/trashed-secrets.ts";
+import { periodOfSecret, type SecretEntry } from "#store/cache/trashed-secrets.ts";
 import type { Expiry } from "../loop/expiry.ts";
 
 export function planExpiredSecrets(view: StoreView, expiry: Expiry): readonly StoredSecret[] {
@@ -15,8 +14,7 @@ export function planExpiredSecrets(view: StoreView, expiry: Expiry): readonly St
   function hasExpired({ secret, holders }: SecretEntry): boolean {
     // Its day begins when the volume is attached or deleted, because only then does somebody miss the secret.
     if (holders.some(({ item }) => item === undefined)) return false;
-    const subject = `the time of secret ${secret.metadata.id} in the trash`;
-    return expiry({ subject, startTimeMs: deletionTimeMs(secret), durationMs: TRASH_MS }) <= 0 && holders.length === 0;
+    return expiry(periodOfSecret(secret)) <= 0 && holders.length === 0;
   }
 
   const expired = listTrash(view).flatMap((entry) =>

@@ -8,10 +8,9 @@ import { BlixardError } from "#base/errors.ts";
 import { formatDuration } from "#base/quantity.ts";
 import { flatMapInTurns } from "#base/turns.ts";
 import { vmExpired } from "#gen/telemetry/events.ts";
-import { leastAgeMs } from "#model/cluster/measured-time.ts";
 import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
-import { expireTimeOf, latestCreateTimeMs, LIFETIME_CALLER } from "#model/vm/vm-lifetime.ts";
+import { LIFETIME_CALLER, lifetimeLeftMs } from "#model/vm/vm-lifetime.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Logger } from "#telemetry/port.ts";
 import type { Timekeeper } from "../loop/expiry.ts";
@@ -35,14 +34,8 @@ export function createLifetimeReconciler(options: LifetimeReconcilerOptions): Re
   let nextEndMs = Infinity;
 
   function leftMsOf(intent: VmIntent, view: StoreView): number {
-    if (expireTimeOf(intent) === undefined) return Infinity;
-    const { id, createTimeMs, lifetimeSetTimeMs: startTimeMs = createTimeMs, spec } = intent;
-    const leftMs = timekeeper.expiry({ subject: `the lifetime of VM ${id}`, startTimeMs, durationMs: spec.lifetimeMs });
-    const present = timekeeper.present();
-    if (startTimeMs <= createTimeMs || present === undefined) return leftMs;
-    // Nobody has measured the age that it had before, so that counts only as far as the leaders' clocks confirm it.
-    const ageMs = leastAgeMs(latestCreateTimeMs(intent, view.placements.get(id)?.value), present);
-    return Math.max(leftMs - (startTimeMs - createTimeMs), Math.min(leftMs, spec.lifetimeMs - ageMs));
+    const placement = view.placements.get(intent.id)?.value;
+    return lifetimeLeftMs({ intent, placement }, timekeeper.expiry, timekeeper.present());
   }
 
   /** False if the VM has changed meanwhile. */

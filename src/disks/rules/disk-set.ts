@@ -26,6 +26,7 @@
  * - So does a set with a disk that a recovered store has forgotten, unless a user has purged it.
  */
 import { BlixardError } from "#base/errors.ts";
+import type { Period } from "#model/cluster/measured-time.ts";
 
 /** Lists the states that can follow each state. */
 const TRANSITIONS = {
@@ -136,6 +137,11 @@ export function planDeletions(
  */
 export function expireWithOwner(sets: readonly DiskSet[], expiry: TrashExpiry | undefined): readonly DiskSet[] {
   return sets.map((set) => (set.state === "found" || isPurged(set) ? set : { ...set, expiry }));
+}
+
+/** @param endTimeMs the time of its `TrashExpiry` */
+export function periodInTrash(ownerId: string, endTimeMs: number): Period {
+  return { subject: `the time of ${ownerId} in the trash`, startTimeMs: endTimeMs - TRASH_MS, durationMs: TRASH_MS };
 }
 
 export function isPurged({ expiry }: { readonly expiry?: TrashExpiry | undefined }): boolean {

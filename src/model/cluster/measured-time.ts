@@ -1,5 +1,13 @@
 /** Declares what leaders have measured on their monotonic clocks (`control/loop/expiry.ts`), and what follows from it. Pure. */
 
+export interface Period {
+  /** It is unique: `the lifetime of VM 1a2b`. */
+  readonly subject: string;
+  /** It only tells this period from an earlier one of its subject. */
+  readonly startTimeMs: number;
+  readonly durationMs: number;
+}
+
 export interface MeasuredTime {
   /** Each period has lasted at least this long. The keys are hashes. */
   readonly seconds: Readonly<Record<string, number>>;

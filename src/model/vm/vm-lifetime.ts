@@ -1,21 +1,35 @@
 /** Decides when the cluster deletes a VM by itself. */
 import { formatDuration } from "#base/quantity.ts";
+import { leastAgeMs, type Period, type Present } from "../cluster/measured-time.ts";
 import { invalid } from "../names.ts";
 import { vmHistoryLimits } from "./vm-history.ts";
 import { canExpire, isBeingDeleted } from "./vm-intent.ts";
 import type { VmPlacement } from "./vm-placement.ts";
-import type { VmIntent } from "./vm.ts";
+import type { Vm, VmIntent } from "./vm.ts";
 
 /** The caller of such a deletion, in the VM's history. */
 export const LIFETIME_CALLER = "the end of its lifetime";
 
-/** Unix time in ms. Undefined: it has no lifetime, is protected, or is being deleted. */
-export function expireTimeOf(intent: VmIntent): number | undefined {
-  return canExpire(intent) && !isBeingDeleted(intent) ? intent.createTimeMs + intent.spec.lifetimeMs : undefined;
+/**
+ * Returns Infinity if the VM has no lifetime, is protected, or is being deleted.
+ * @param leftMsOf returns what is left of a period at the `present`
+ */
+export function lifetimeLeftMs(
+  { intent, placement }: Pick<Vm, "intent" | "placement">,
+  leftMsOf: (period: Period) => number,
+  present: Present | undefined,
+): number {
+  if (!canExpire(intent) || isBeingDeleted(intent)) return Infinity;
+  const { id, createTimeMs, lifetimeSetTimeMs: startTimeMs = createTimeMs, spec } = intent;
+  const leftMs = leftMsOf({ subject: `the lifetime of VM ${id}`, startTimeMs, durationMs: spec.lifetimeMs });
+  if (startTimeMs <= createTimeMs || present === undefined) return leftMs;
+  // Nobody has measured the age that it had before, so that counts only as far as the leaders' clocks confirm it.
+  const ageMs = leastAgeMs(latestCreateTimeMs(intent, placement), present);
+  return Math.max(leftMs - (startTimeMs - createTimeMs), Math.min(leftMs, spec.lifetimeMs - ageMs));
 }
 
 /** The server that has created the VM may have had a clock that was behind. The leader has placed it a moment later. */
-export function latestCreateTimeMs({ createTimeMs }: VmIntent, placement: VmPlacement | undefined): number {
+function latestCreateTimeMs({ createTimeMs }: VmIntent, placement: VmPlacement | undefined): number {
   const { history = [] } = placement ?? {};
   const first = history.length < vmHistoryLimits.placements ? history.at(-1) : undefined;
   return first?.nodeId === undefined ? createTimeMs : Math.max(createTimeMs, first.timeMs);

@@ -11,6 +11,7 @@ import type { Problem, Silence } from "#gen/api/blixard/v1/problem_pb.ts";
 import type { NodeKeys, User } from "#model/access/access.ts";
 import { type AuthorityState, noAuthorities, withoutPrivateKeys } from "#model/access/authority.ts";
 import type { ServerPart } from "#model/cluster/consensus.ts";
+import type { MeasuredTime } from "#model/cluster/measured-time.ts";
 import { isLive } from "#disks/rules/disk-set.ts";
 import { type ImageManifest, versionKey } from "#model/image/image.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";
@@ -24,6 +25,7 @@ import {
   clusterCodec,
   imageCodec,
   leaseHolderCodec,
+  measuredTimeCodec,
   memberReportCodec,
   nodeKeysCodec,
   notificationsCodec,
@@ -77,6 +79,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
   const users = new Map<string, User>();
   const nodeKeys = new Map<string, NodeKeys>();
   const authorities = new Map<string, AuthorityState>();
+  const measuredTimes = new Map<string, MeasuredTime>();
   let revision = 0n;
   /** Undefined after a change, until its revision is set. */
   let accessRevision: bigint | undefined;
@@ -106,7 +109,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     "image-deletions": ignored,
     "acme-account": ignored,
     "key-id": ignored,
-    "measured-time": ignored,
+    "measured-time": recordsIn(measuredTimes, valueOf(measuredTimeCodec)),
     "plain-records": ignored,
   };
 
@@ -127,6 +130,9 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     },
     get cluster() {
       return cluster.record();
+    },
+    get measuredTime() {
+      return measuredTimes.get("");
     },
     usageOf: (project) =>
       otherHoldersOf(view, project).reduce(

@@ -17,6 +17,7 @@ import type { Vm, VmAssignment, VmIntent, VmStatus } from "#model/vm/vm.ts";
 import type { ReportedVmStatus } from "#wire/vm-status-codec.ts";
 import type { Cluster, LeaseHolder, NodePolicy } from "../records/codecs.ts";
 import type { NeighbourIndex } from "./neighbour-index.ts";
+import type { MeasuredTime } from "#model/cluster/measured-time.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import type { SortedItems } from "./sorted-set.ts";
 import type { SpareImage } from "./spare-images.ts";
@@ -58,6 +59,8 @@ export interface Leader extends LeaseHolder {
 export interface StoreView extends KindView {
   readonly revision: bigint;
   readonly cluster: Cluster | undefined;
+  /** A leader has saved this last. */
+  readonly measuredTime: MeasuredTime | undefined;
 
   /** Revision of the object's last change. 0n for a built-in one that is not stored. Undefined: it does not exist. */
   objectRevision(object: ObjectName): bigint | undefined;

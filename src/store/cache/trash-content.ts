@@ -5,12 +5,13 @@ import { type TrashItem, TrashItemSchema } from "#gen/api/blixard/v1/trash_pb.ts
 import { dataOf, volumeKind, type VolumeObject } from "#kinds/declared/volume.ts";
 import { isGone } from "#model/cluster/node.ts";
 import { resourcesOfVm } from "#model/cluster/vm-resources.ts";
-import { type Cause, type DiskSet, isPurged, isRestorable, isRestorableFile } from "#disks/rules/disk-set.ts";
+import { type Cause, type DiskSet, isPurged, isRestorable, isRestorableFile, periodInTrash } from "#disks/rules/disk-set.ts";
 import { newestOperation } from "#model/vm/vm-assignments.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
+import { endOfPeriod } from "./measured-periods.ts";
 import type { Orphan, StoreView } from "./store-view.ts";
 import { holderOfVm, isSameProject, listSecrets, type SecretEntry, type SecretHolder } from "./trashed-secrets.ts";
 import { expiryCodec } from "#wire/disk-set-codec.ts";
@@ -99,7 +100,7 @@ function* listSets(
   const single = all.filter((set) => mayRestore(set) && isReachable(set) && (!isDeleted || set.state === "found"));
   // The files of a volume can share their ID.
   const groups = Map.groupBy(single, ({ id, state }) => `${state} ${id}`);
-  for (const sets of groups.values()) if (sets[0]) yield toListed(owner, sets, sets[0]);
+  for (const sets of groups.values()) if (sets[0]) yield toListed(view, owner, sets, sets[0]);
   if (!isDeleted) return;
   const rankOf = (set: DiskSet): number => (isReachable(set) ? 2 : 0) + (set.state === "current" ? 1 : 0);
   const sets = all
@@ -110,10 +111,10 @@ function* listSets(
   const foundNodeIds = [...new Set(single.map(({ nodeId }) => nodeId))];
   const deleted = { id: owner.ownerId, state: "deleted", reason: "", timeMs: deletion.timeMs, foundNodeIds };
   if (!isReachable(best) || !isComplete(best))
-    yield toListed(owner, sets, { ...deleted, reason: "no node of the cluster has its data" });
-  else if (best.state === "current") yield toListed(owner, sets, deleted);
+    yield toListed(view, owner, sets, { ...deleted, reason: "no node of the cluster has its data" });
+  else if (best.state === "current") yield toListed(view, owner, sets, deleted);
   else
-    yield toListed(owner, sets, {
+    yield toListed(view, owner, sets, {
       ...deleted,
       reason: single.length > 0 ? "its found disks may have newer data" : `only older data is left (${best.reason})`,
       timeMs: best.timeMs,
@@ -121,6 +122,7 @@ function* listSets(
 }
 
 function toListed(
+  view: StoreView,
   owner: Owner,
   sets: readonly DiskSet[],
   {
@@ -131,7 +133,7 @@ function toListed(
     foundNodeIds = [],
   }: Cause & Pick<TrashItem, "id" | "state"> & { foundNodeIds?: string[] },
 ): Listed {
-  const expiry = sets.at(-1)?.expiry;
+  const { expiry, ownerId = "" } = sets.at(-1) ?? {};
   const nodeIds = [...new Set(sets.map(({ nodeId }) => nodeId).toReversed())];
   const item = create(TrashItemSchema, {
     ...owner,
@@ -142,7 +144,8 @@ function toListed(
     foundNodeIds,
     time: timeToMessage(timeMs),
   });
-  if (expiry !== undefined) item.purgeTime = expiryCodec.toWire(expiry);
+  if (expiry?.state === "kept") item.purgeTime = timeToMessage(endOfPeriod(view, periodInTrash(ownerId, expiry.timeMs)));
+  else if (expiry !== undefined) item.purgeTime = expiryCodec.toWire(expiry);
   return { item, sets };
 }
 

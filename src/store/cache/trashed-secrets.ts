@@ -8,10 +8,12 @@ import { secretKind, type StoredSecret } from "#kinds/declared/secret/secret.ts"
 import { hasValue } from "#model/secret/secret-value.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
 import { TRASH_MS } from "#disks/rules/disk-set.ts";
+import type { Period } from "#model/cluster/measured-time.ts";
 import { listFirst } from "#model/names.ts";
 import { secretNamesOf } from "#model/secret/vm-secrets.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
+import { endOfPeriod } from "./measured-periods.ts";
 import type { StoreView } from "./store-view.ts";
 
 export interface SecretEntry {
@@ -75,7 +77,7 @@ function toItem(view: StoreView, secret: StoredSecret, holders: readonly SecretH
   const { name = "", project = "", projectId, time } = secret.assigned?.deletion ?? {};
   const titles = [...new Set(holders.map(({ title }) => title))];
   const endsMs = holders.map(({ item }) => (item?.purgeTime ? timestampMs(item.purgeTime) : Infinity));
-  const purgeTimeMs = endsMs.reduce((left, right) => Math.max(left, right), deletionTimeMs(secret) + TRASH_MS);
+  const purgeTimeMs = endsMs.reduce((left, right) => Math.max(left, right), endOfPeriod(view, periodOfSecret(secret)));
   return create(TrashItemSchema, {
     kind: secretKind.name,
     id,
@@ -89,7 +91,12 @@ function toItem(view: StoreView, secret: StoredSecret, holders: readonly SecretH
   });
 }
 
-export function deletionTimeMs({ assigned }: StoredSecret): number {
+export function periodOfSecret(secret: StoredSecret): Period {
+  const subject = `the time of secret ${secret.metadata.id} in the trash`;
+  return { subject, startTimeMs: deletionTimeMs(secret), durationMs: TRASH_MS };
+}
+
+function deletionTimeMs({ assigned }: StoredSecret): number {
   return assigned?.deletion?.time ? timestampMs(assigned.deletion.time) : 0;
 }
 

@@ -105,6 +105,32 @@ scenario("a lifetime and a time in the trash do not end early if their clock was
   assert.deepEqual([await scene.vmNames(), await listTrash(scene)], [[], ["db"]]);
 });
 
+for (const [how, errorMs] of Object.entries({ ahead: MONTH_MS, behind: -MONTH_MS })) {
+  scenario(`users see when a lifetime and the trash end, although their clock was ${how}`, ONE, async (scene) => {
+    const machine = scene.machine("node-1");
+    await scene.createVm("db", WITH_DISK);
+    const startMs = scene.cluster.clock.now();
+    machine.stepClock(errorMs);
+    await scene.createVm("brief", { lifetime: { seconds: 3600n } });
+    await scene.change("delete", "db");
+    machine.stepClock(-errorMs);
+    await scene.pass(2 * MINUTE_MS);
+    // These minutes do not count.
+    await machine.stopDaemon();
+    await scene.pass(10 * MINUTE_MS);
+    machine.start();
+    await scene.pass(MINUTE_MS);
+
+    const { vms } = await scene.vms.listVms({});
+    const { items } = await scene.client(TrashService).listTrash({});
+    const { summary } = await scene.client(ExplainService).explainVm({ vm: "brief" });
+    const explainedMs = Date.parse(/lifetime ends at (\S+),/.exec(summary)?.[1] ?? "");
+    const endsMs = [timeFromMessage(vms[0]?.expireTime), explainedMs, timeFromMessage(items[0]?.purgeTime)];
+    const tensOfMinutes = endsMs.map((endMs) => Math.round((endMs - startMs) / (10 * MINUTE_MS)) * 10);
+    assert.deepEqual(tensOfMinutes, [70, 70, 24 * 60 + 10]);
+  });
+}
+
 scenario("a lifetime that a VM gets later counts from its creation", ONE, async (scene) => {
   await scene.createVm("brief");
   await scene.pass(MINUTE_MS);
