@@ -1,5 +1,4 @@
 /** The leader's loops that only need the store. Each does one part of the work on VMs and nodes. */
-import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { createNodeRepository } from "#store/repositories/node-repository.ts";
 import { createOperationRepository } from "#store/writes/operations.ts";
 import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
@@ -8,7 +7,7 @@ import { createAssignmentReconciler } from "./vm/assignment-reconciler.ts";
 import { createDiskCopyReconciler } from "#disks/leader/disk-copy-reconciler.ts";
 import { createDrainReconciler } from "./moves/drain-reconciler.ts";
 import { createNodeHistoryReconciler } from "./cluster/node-history-reconciler.ts";
-import { createHistoryReconciler } from "./explain/history-reconciler.ts";
+import { createHistoryReconciler, type HistoryReconcilerOptions } from "./explain/history-reconciler.ts";
 import type { Timekeeper } from "./loop/expiry.ts";
 import { createOperationReconciler } from "./loop/operation-reconciler.ts";
 import { createPlacementReconciler } from "./scheduler/placement-reconciler.ts";
@@ -18,7 +17,7 @@ import { createRouteReconciler } from "./network/route-reconciler.ts";
 import { createSecretReconciler } from "./secret/secret-reconciler.ts";
 
 export function createReconcilers(
-  options: Omit<ReconcilerOptions, "placements"> & { readonly store: KeyValueStore },
+  options: Omit<ReconcilerOptions, "placements"> & HistoryReconcilerOptions,
   timekeeper: Timekeeper,
 ) {
   const { store, clock, telemetry } = options;
@@ -36,7 +35,7 @@ export function createReconcilers(
     createImageReconciler(store, clock),
     createRouteReconciler(store),
     createNodeHistoryReconciler(nodes, clock),
-    createHistoryReconciler(store, clock),
+    createHistoryReconciler(options),
     createOperationReconciler({
       clock,
       expiry,

@@ -46,11 +46,10 @@ export function createExplainHandler(ports: ServerPorts): ServiceImpl<typeof Exp
     return {
       summary: [...sentences, members.summary].join(" ").trim(),
       entries: [...own, ...ofMembers].toSorted((one, other) => one.timeMs - other.timeMs).map(({ message }) => message),
-      outages: history.outages.toReversed().map(({ startTimeMs, endTimeMs, reason, mayBeLonger }) => ({
+      outages: history.outages.toReversed().map(({ startTimeMs, endTimeMs, ...rest }) => ({
         startTime: timeToMessage(startTimeMs),
         ...(endTimeMs !== undefined && { endTime: timeToMessage(endTimeMs) }),
-        reason,
-        mayBeLonger,
+        ...rest,
       })),
     };
   }

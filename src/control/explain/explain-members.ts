@@ -16,8 +16,9 @@ export function explainMembers({ events, outages }: ServingHistory, nowMs: numbe
   const ofMembers = events.map(({ kind, timeMs, vmName, nodeId, reason }) =>
     entryOf(timeMs, `member_${kind}`, messages[kind](vmName, nodeId === "" ? "" : ` on ${nodeId}`), reason),
   );
-  const describe = ({ startTimeMs, endTimeMs, mayBeLonger }: Outage): string => {
-    const duration = `${mayBeLonger ? "at least " : ""}${roughDuration((endTimeMs ?? nowMs) - startTimeMs)}`;
+  const describe = ({ startTimeMs, endTimeMs, mayBeLonger, mayBeShorter }: Outage): string => {
+    const bound = mayBeShorter ? "up to " : mayBeLonger ? "at least " : "";
+    const duration = `${bound}${roughDuration((endTimeMs ?? nowMs) - startTimeMs)}`;
     return `${endTimeMs === undefined ? "has served" : "served"} for ${duration}`;
   };
   const ofOutages = outages.map((one) => entryOf(one.startTimeMs, "outage", `nothing ${describe(one)}`, one.reason));

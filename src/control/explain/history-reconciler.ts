@@ -10,6 +10,7 @@ import { whyNotServing } from "#model/network/service-members.ts";
 import { type Standing, standingOf } from "#model/network/serving.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { recordServingHistories } from "#store/repositories/history-repository.ts";
 import { outcomeOfBatch, planEach, type ReconcilePass, type Reconciler } from "../loop/reconciler.ts";
@@ -17,17 +18,41 @@ import { outcomeOfBatch, planEach, type ReconcilePass, type Reconciler } from ".
 /** A node is declared dead when it has been silent for about this long, or when its lease ends. */
 const SILENCE_MS = 2_000;
 
-export function createHistoryReconciler(store: KeyValueStore, clock: Clock): Reconciler {
+/** After the store is back, the leases of the former leader and of dead nodes last once more. This waits for both. */
+const RETURN_MS = 2 * LEASE_TTL_MS;
+
+export interface HistoryReconcilerOptions extends Pick<WatchCache, "unheardSinceMs"> {
+  readonly store: KeyValueStore;
+  readonly clock: Clock;
+}
+
+export function createHistoryReconciler({ store, clock, unheardSinceMs }: HistoryReconcilerOptions): Reconciler {
+  /** A loss that this term finds before the monotonic time `untilMs` may have happened at any time since `sinceMs`. */
+  let unwatched: { readonly sinceMs: number | undefined; readonly untilMs: number } | undefined;
+
+  /** Call it before this term has saved the measured time. A short gap is only an election. */
+  function findUnwatchedSinceMs({ measuredTime }: StoreView): number | undefined {
+    const heardTimeMs = unheardSinceMs(RETURN_MS);
+    if (heardTimeMs === undefined || measuredTime === undefined) return undefined;
+    const sinceMs = Math.round(Math.max(heardTimeMs, measuredTime.timeMs));
+    return clock.now() - sinceMs > LEASE_TTL_MS ? sinceMs : undefined;
+  }
+
   return {
     name: "serving_history",
     kinds: [groupKind.name, serviceKind.name],
+    termEnded() {
+      unwatched = undefined;
+    },
     async reconcile(pass) {
+      unwatched ??= { sinceMs: findUnwatchedSinceMs(pass.view()), untilMs: clock.monotonicMs() + RETURN_MS };
+      const unwatchedSinceMs = clock.monotonicMs() < unwatched.untilMs ? unwatched.sinceMs : undefined;
       const changes = await planEach(pass, scopeOf(pass.view(), pass), (objectId) => {
         const previous = pass.view().servingHistories.get(objectId);
         const known = previous?.value ?? NO_HISTORY;
         const observation = observe(pass.view(), objectId, Math.round(clock.now()));
         if (observation === undefined) return previous === undefined ? [] : { objectId, previous, next: undefined };
-        const next = observeMembers(known, observation);
+        const next = observeMembers(known, { ...observation, unwatchedSinceMs });
         return next === known ? [] : { objectId, previous, next };
       });
       return outcomeOfBatch("recorded", await recordServingHistories(store, pass.term, changes));

@@ -27,10 +27,8 @@ export interface Timekeeper {
   readonly reconciler: Reconciler;
 }
 
-/** A change of the leader loses at most this much progress. */
+/** A change of the leader loses at most this much progress. The saves also tell the next leader when one was active. */
 const SAVE_INTERVAL_MS = 60_000;
-/** Without periods, the record only has the time of day. */
-const IDLE_INTERVAL_MS = JUMP_MS / 2;
 /** A period is forgotten if nobody has asked for it during this many saves. */
 const MAXIMUM_IDLE_SAVES = 15;
 /** They take 700 KiB. Younger ones are saved when there is room. */
@@ -41,7 +39,7 @@ type SavedClock = Omit<MeasuredTime, "seconds">;
 export function createTimekeeper(store: KeyValueStore, clock: Clock): Timekeeper {
   /** Each period has begun before this monotonic time. */
   const measuredPeriods = new Map<string, { beginMs: number; idleSaves: number }>();
-  let saved: { readonly clock: SavedClock; readonly isEmpty: boolean; readonly monotonicMs: number } | undefined;
+  let saved: SavedClock | undefined;
   let nextSaveMs = 0;
 
   const expiry: Expiry = (period) => {
@@ -74,16 +72,14 @@ export function createTimekeeper(store: KeyValueStore, clock: Clock): Timekeeper
     name: "time",
     async reconcile({ term }) {
       if (clock.monotonicMs() < nextSaveMs) return nothingDone;
-      const isIdle = saved?.isEmpty === true && measuredPeriods.size === 0;
-      if (isIdle && clock.monotonicMs() < (saved?.monotonicMs ?? 0) + IDLE_INTERVAL_MS) return nothingDone;
       const previous = await readRecord(store, measuredTimeKey, measuredTimeCodec, { signal: term.signal });
       const stored = previous?.value ?? { seconds: {}, timeMs: Math.round(clock.now()), jumps: [] };
       const [seconds, judged] = [merge(stored.seconds), judgeClock(stored)];
       const put = putRecord(measuredTimeKey, measuredTimeCodec, { ...stored, ...judged, seconds });
       if ((await transactInTerm(store, term, [put], [unchanged(measuredTimeKey, previous)])) === undefined)
         return nothingDone;
-      saved = { clock: judged, isEmpty: Object.keys(seconds).length === 0, monotonicMs: clock.monotonicMs() };
-      nextSaveMs = saved.monotonicMs + SAVE_INTERVAL_MS;
+      saved = judged;
+      nextSaveMs = clock.monotonicMs() + SAVE_INTERVAL_MS;
       return nothingDone;
     },
     termEnded() {
@@ -92,5 +88,5 @@ export function createTimekeeper(store: KeyValueStore, clock: Clock): Timekeeper
     },
   };
 
-  return { expiry, reconciler, present: () => saved && { nowMs: clock.now(), jumps: judgeClock(saved.clock).jumps } };
+  return { expiry, reconciler, present: () => saved && { nowMs: clock.now(), jumps: judgeClock(saved).jumps } };
 }

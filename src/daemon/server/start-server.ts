@@ -416,7 +416,7 @@ function startControl(
     clock,
     telemetry,
     reconcilers: [
-      ...createReconcilers({ store, clock, telemetry, maximumVmsPerNode: config.node.maxVms }, timekeeper),
+      ...createReconcilers({ store, clock, telemetry, maximumVmsPerNode: config.node.maxVms, unheardSinceMs: cache.unheardSinceMs }, timekeeper),
       ...others,
       createVmReleaseReconciler({ vms, clock, readMembers, logger: telemetry.logger }),
       createLifetimeReconciler({ admission, clock, timekeeper, logger: telemetry.logger }),

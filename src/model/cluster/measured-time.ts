@@ -30,7 +30,7 @@ export interface Present {
 }
 
 /** The clock has jumped if it is this far from its last saved time. */
-export const JUMP_MS = 600_000;
+const JUMP_MS = 600_000;
 const MAXIMUM_JUMPS = 100;
 
 /** A step back takes back the latest jumps. If too many remain, the smallest is forgotten. */

@@ -37,3 +37,24 @@ test("a VM that has run for long ends an outage only when a label or another che
   const failing = { ...serving("a"), phase: "unhealthy" } as const;
   assert.deepEqual(outagesAfter([100, serving("a")], [200, failing], [900, serving("a")]), [[200, 900, false]]);
 });
+
+test("an outage counts from the first of several exits that the leader has missed", () => {
+  const earlierExits = [exitAt(200, "crash"), exitAt(50, "crash")];
+  const before = serving("a", { lastExit: exitAt(50, "crash") });
+  const after = serving("a", { lastExit: exitAt(700, "crash"), earlierExits, stateTimeMs: 800 });
+  const known = observeMembers(NO_HISTORY, { members: [before], isWanted: true, nowMs: 100 });
+  const { outages } = observeMembers(known, { members: [after], isWanted: true, nowMs: 900 });
+  assert.partialDeepStrictEqual(outages, [{ startTimeMs: 200, endTimeMs: 800, mayBeShorter: true }]);
+});
+
+test("after a time without a leader, a lost member counts from its beginning, and one that a user has deleted does not", () => {
+  const known = observeMembers(NO_HISTORY, { members: [serving("a")], isWanted: true, nowMs: 100 });
+  const startAfter = (member: ObservedMember) =>
+    observeMembers(known, { members: [member], isWanted: true, nowMs: 900, unwatchedSinceMs: 200 }).outages.map(
+      ({ startTimeMs, mayBeShorter }) => [startTimeMs, mayBeShorter],
+    );
+  const lost = serving("a", { state: "lost" });
+  assert.deepEqual(startAfter({ ...lost, phase: "lost" }), [[200, true]]);
+  assert.deepEqual(startAfter({ ...lost, phase: "leaving" }), [[200, true]]);
+  assert.deepEqual(startAfter({ ...serving("a"), phase: "leaving" }), [[900, false]]);
+});

@@ -3,6 +3,7 @@ import { isWithinLast } from "#base/clock.ts";
 import { hasSameContent } from "#base/same-content.ts";
 import { PROVING_MS, type ServingPhase, type Standing } from "../network/serving.ts";
 import { exitMeanings } from "../vm/vm-exit.ts";
+import { exitsOf } from "../vm/vm-history.ts";
 import type { Vm } from "../vm/vm.ts";
 
 /** `failing`: it did not serve before either, but now something keeps it from starting. */
@@ -23,8 +24,10 @@ export interface Outage {
   readonly endTimeMs?: number | undefined;
   /** Says what happened to the last member that served. */
   readonly reason: string;
-  /** It may have begun earlier, while no leader could see it. */
+  /** It may have begun earlier, because a machine has noticed the end of its guests only when it was back. */
   readonly mayBeLonger: boolean;
+  /** No leader saw it begin, so it counts from the earliest time at which it can have begun. */
+  readonly mayBeShorter: boolean;
 }
 
 export interface KnownMember {
@@ -56,6 +59,8 @@ export interface Observation {
   /** False for a group with the count 0. */
   readonly isWanted: boolean;
   readonly nowMs: number;
+  /** No leader was active from this time until a moment ago. Undefined: one was. */
+  readonly unwatchedSinceMs?: number | undefined;
 }
 
 /** Each change writes all followed members. Of a larger set, it follows the oldest. */
@@ -66,7 +71,8 @@ const troubles: ReadonlySet<string> = new Set<ServingPhase>(["unplaced", "unheal
 export const NO_HISTORY: ServingHistory = { members: [], events: [], outages: [] };
 
 /** Adds what has happened since `known`, and returns the same history if nothing has. */
-export function observeMembers(known: ServingHistory, { members, isWanted, nowMs }: Observation): ServingHistory {
+export function observeMembers(known: ServingHistory, observation: Observation): ServingHistory {
+  const { members, isWanted, nowMs, unwatchedSinceMs } = observation;
   const before = new Map(known.members.map((member) => [member.vmId, member]));
   const present = members
     .filter(({ phase }) => phase !== "leaving")
@@ -77,13 +83,19 @@ export function observeMembers(known: ServingHistory, { members, isWanted, nowMs
   const followed = present.slice(0, servingHistoryLimits.members);
   const presentIds = new Set(present.map(({ vm }) => vm.intent.id));
   const gone = known.members.filter(({ vmId }) => !presentIds.has(vmId));
+  const lostById = new Map(members.filter(({ vm }) => vm.status.state === "lost").map((one) => [one.vm.intent.id, one]));
   // Nodes report with their own clocks, and nothing can have happened before what is already recorded.
   const earliestMs = Math.min(known.events[0]?.timeMs ?? 0, nowMs);
+  const times = { earliestMs, nowMs, unwatchedSinceMs };
   const changes = [
-    ...followed.flatMap((member) => changesOf(member, before.get(member.vm.intent.id), { earliestMs, nowMs })),
-    ...gone.map(({ vmName, nodeId, phase }): Change => {
+    ...followed.flatMap((member) => changesOf(member, before.get(member.vm.intent.id), times)),
+    ...gone.flatMap((member) => {
+      const { vmId, vmName, nodeId, phase } = member;
+      // Its group may have deleted a lost member before its loss was recorded here.
+      const lost = lostById.get(vmId);
+      const loss = lost && phase === "serving" ? changesOf(asLost(lost), member, times) : [];
       const event = { kind: "left", timeMs: nowMs, vmName, nodeId, reason: "" } as const;
-      return { event, gain: phase === "serving" ? -1 : 0 };
+      return [...loss, { event, gain: phase === "serving" && loss.length === 0 ? -1 : 0 } satisfies Change];
     }),
   ].toSorted((one, other) => one.event.timeMs - other.event.timeMs);
   const servingCount = present.filter(({ phase }) => phase === "serving").length;
@@ -103,7 +115,23 @@ interface Change {
   readonly event: MemberEvent;
   /** The number of members that serve changes by this. */
   readonly gain: -1 | 0 | 1;
-  readonly mayBeEarlier?: boolean;
+  /** Says in which direction the true time may differ. */
+  readonly doubt?: "earlier" | "later" | undefined;
+}
+
+interface Times extends Pick<Observation, "nowMs" | "unwatchedSinceMs"> {
+  readonly earliestMs: number;
+}
+
+interface End extends Pick<Change, "doubt"> {
+  readonly timeMs: number;
+  readonly reason: string;
+  /** The guest has ended with its machine, which could not record the time. */
+  readonly isWithMachine: boolean;
+}
+
+function asLost(member: ObservedMember): ObservedMember {
+  return { ...member, phase: "lost", problem: member.vm.status.message };
 }
 
 /** The checks of a new guest fail until its program listens. */
@@ -120,20 +148,22 @@ function toKnown({ vm: { intent, placement, status }, phase }: ObservedMember): 
 function changesOf(
   member: ObservedMember,
   known: KnownMember | undefined,
-  { earliestMs, nowMs }: { readonly earliestMs: number; readonly nowMs: number },
+  { earliestMs, nowMs, unwatchedSinceMs }: Times,
 ): readonly Change[] {
   const { vmName, nodeId, phase } = toKnown(member);
   const changes: Change[] = [];
   const { status } = member.vm;
   const end = known && findEnd(member, known);
-  // A machine that has lost power dates the end of its guests when it is back.
-  const mayBeEarlier = end !== undefined && status.lastExit?.cause === "host_rebooted";
+  // A node that has returned without its guests shows them as scheduled.
+  const isWithMachine = end?.isWithMachine ?? (phase === "lost" || status.state === "scheduled");
+  const unseenMs = isWithMachine ? unwatchedSinceMs : undefined;
+  const doubt = unseenMs === undefined ? end?.doubt : "later";
   function add(kind: MemberEvent["kind"], gain: Change["gain"], atMs: number, reason = "", where = nodeId): void {
     const timeMs = Math.min(Math.max(atMs, changes.at(-1)?.event.timeMs ?? earliestMs), nowMs);
     changes.push({
       event: { kind, timeMs, vmName, nodeId: where, reason: reason.slice(0, MAXIMUM_REASON_LENGTH) },
       gain,
-      mayBeEarlier,
+      doubt,
     });
   }
 
@@ -143,7 +173,7 @@ function changesOf(
   const reportedMs = Math.max(status.stateTimeMs, ...(status.checks ?? []).map(({ timeMs }) => timeMs));
   const causeMs = reportedMs > earliestMs ? reportedMs : nowMs;
   if (hasServed && (phase !== "serving" || end !== undefined)) {
-    const timeMs = end?.timeMs ?? member.deathTimeMs ?? (phase === "unhealthy" ? causeMs : nowMs);
+    const timeMs = unseenMs ?? end?.timeMs ?? member.deathTimeMs ?? (phase === "unhealthy" ? causeMs : nowMs);
     add("not_serving", -1, timeMs, end?.reason ?? member.problem, known.nodeId);
   } else if (troubles.has(phase) && phase !== known?.phase) add("failing", 0, nowMs, member.problem);
   if (phase === "serving" && (!hasServed || end !== undefined)) add("serving", 1, causeMs);
@@ -151,13 +181,21 @@ function changesOf(
 }
 
 /** Its guest may have ended and started again while the store had no quorum, or between two looks of the leader. */
-function findEnd({ vm: { placement, status }, deathTimeMs }: ObservedMember, known: KnownMember) {
+function findEnd({ vm: { placement, status }, deathTimeMs }: ObservedMember, known: KnownMember): End | undefined {
   const { move } = placement ?? {};
   if (move?.reason === "node_lost" && placement?.nodeId !== known.nodeId)
-    return { timeMs: deathTimeMs ?? move.timeMs, reason: `${move.fromNodeId} was lost` };
-  const exit = status.lastExit;
-  const isNew = exit !== undefined && exit.timeMs !== known.exitTimeMs && placement?.nodeId === known.nodeId;
-  return isNew ? { timeMs: exit.timeMs, reason: exitMeanings[exit.cause].message } : undefined;
+    return { timeMs: deathTimeMs ?? move.timeMs, reason: `${move.fromNodeId} was lost`, isWithMachine: true };
+  if (placement?.nodeId !== known.nodeId) return undefined;
+  const exits = exitsOf(status);
+  const knownIndex = exits.findIndex(({ timeMs }) => timeMs === known.exitTimeMs);
+  const missed = knownIndex === -1 ? exits : exits.slice(0, knownIndex);
+  const first = missed.at(-1);
+  if (first === undefined) return undefined;
+  // A machine that has lost power dates the end of its guests when it is back.
+  const isWithMachine = first.cause === "host_rebooted";
+  // Nobody knows whether it has served between several exits.
+  const doubt = isWithMachine ? "earlier" : missed.length > 1 ? "later" : undefined;
+  return { timeMs: first.timeMs, reason: exitMeanings[first.cause].message, isWithMachine, doubt };
 }
 
 /** @param servingCount the number of members that serve after the changes */
@@ -169,7 +207,7 @@ function followOutages(
 ): readonly Outage[] {
   let outages = known;
   let count = changes.reduce((rest, { gain }) => rest - gain, servingCount);
-  for (const { event, gain, mayBeEarlier = false } of changes) {
+  for (const { event, gain, doubt } of changes) {
     const { timeMs, vmName, reason } = event;
     const [newest, ...earlier] = outages;
     const isOut = newest !== undefined && newest.endTimeMs === undefined;
@@ -180,7 +218,8 @@ function followOutages(
         {
           startTimeMs: timeMs,
           reason: reason === "" ? `${vmName} left` : `${vmName}: ${reason}`,
-          mayBeLonger: mayBeEarlier,
+          mayBeLonger: doubt === "earlier",
+          mayBeShorter: doubt === "later",
         },
         ...outages,
       ];

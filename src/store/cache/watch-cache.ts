@@ -54,6 +54,11 @@ export interface WatchCache extends AsyncDisposable {
   outdatedSinceMs(graceMs?: number): number | undefined;
   /** Returns the last time that the store was not followed, once that is over. */
   readonly lastOutage: () => Outage | undefined;
+  /**
+   * Returns the Unix time at which a long silence of the store began, if that lasts or has ended within `withinMs`. It is
+   * 0 for a cache that has just begun. Unlike an outage, a silence includes a watch that hangs unnoticed.
+   */
+  readonly unheardSinceMs: (withinMs: number) => number | undefined;
   snapshot(): StoreView;
   /**
    * Resolves when the view contains this revision.
@@ -83,6 +88,8 @@ const listedPrefixes = [
 ];
 /** Each page may take this long. Many servers may list at once, after the store was away. */
 const LIST_TIMEOUT_MS = 60_000;
+/** Each server writes a report more often than this. */
+const LONG_SILENCE_MS = 20_000;
 
 export function createWatchCache(options: WatchCacheOptions): WatchCache {
   const { store, clock, random, logger, tasks } = options;
@@ -95,7 +102,22 @@ export function createWatchCache(options: WatchCacheOptions): WatchCache {
   let brokenMs: number | undefined = -Infinity;
   /** Last response of the store, by the wall clock. */
   let heardTimeMs = clock.now();
+  let heardMonotonicMs = -Infinity;
+  let lastSilence = { startTimeMs: 0, endMonotonicMs: Infinity };
   let lastOutage: Outage | undefined;
+
+  /** It includes a silence that still lasts. */
+  function findLastSilence(): typeof lastSilence {
+    const nowMs = clock.monotonicMs();
+    if (nowMs - heardMonotonicMs < LONG_SILENCE_MS) return lastSilence;
+    return { startTimeMs: Number.isFinite(heardMonotonicMs) ? heardTimeMs : 0, endMonotonicMs: nowMs };
+  }
+
+  function noteAnswer(): void {
+    lastSilence = findLastSilence();
+    heardTimeMs = clock.now();
+    heardMonotonicMs = clock.monotonicMs();
+  }
 
   async function list(signal: AbortSignal, turns: Turns): Promise<StoreTables> {
     const fresh = createStoreTables(() => clock.monotonicMs());
@@ -125,12 +147,12 @@ export function createWatchCache(options: WatchCacheOptions): WatchCache {
       lastOutage = { startTimeMs: Math.min(heardTimeMs, endTimeMs - durationMs), endTimeMs, durationMs };
     }
     brokenMs = following ? undefined : (brokenMs ?? clock.monotonicMs());
-    if (following) heardTimeMs = clock.now();
+    if (following) noteAnswer();
   }
 
   /** Many changes take several turns, which never separate those of one transaction. */
   async function applyBatch({ revision, events }: WatchBatch, turns: Turns): Promise<void> {
-    heardTimeMs = clock.now();
+    noteAnswer();
     let touched: (Touched | undefined)[] = [];
     let applied = 0n;
     for (const event of events) {
@@ -203,6 +225,10 @@ export function createWatchCache(options: WatchCacheOptions): WatchCache {
     outdatedSinceMs: (graceMs = 0) =>
       brokenMs === undefined || clock.monotonicMs() - brokenMs < graceMs ? undefined : heardTimeMs,
     lastOutage: () => lastOutage,
+    unheardSinceMs(withinMs) {
+      const { startTimeMs, endMonotonicMs } = findLastSilence();
+      return clock.monotonicMs() - endMonotonicMs < withinMs ? startTimeMs : undefined;
+    },
     snapshot: () => tables.view,
     waitForRevision: gate.wait,
     subscribe: feed.subscribe,

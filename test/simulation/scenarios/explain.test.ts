@@ -5,9 +5,9 @@ import { ExplainService, type TimelineEntry } from "#gen/api/blixard/v1/explain_
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { ServiceService } from "#gen/api/blixard/v1/service_pb.ts";
 import { serves } from "../checker/release-checker.ts";
-import { OPERATOR } from "../world/cluster.ts";
+import { loseQuorum, OPERATOR } from "../world/cluster.ts";
 import { startWeb } from "./release-steps.ts";
-import { scenario } from "./scene.ts";
+import { type Scene, scenario } from "./scene.ts";
 
 const linesOf = ({ entries }: { entries: readonly TimelineEntry[] }): readonly string[] =>
   entries.map(({ actor, message, reasons }) => [`${actor}: ${message}`, ...reasons].join("; "));
@@ -131,6 +131,39 @@ scenario(
     assert.deepEqual(await scene.storeKeysWith("serving-history"), []);
   },
 );
+
+async function assertOutageSince(scene: Scene, failureMs: number, toleranceMs: number): Promise<void> {
+  const { outages, summary } = await scene.client(ExplainService).explainGroup({ name: "web" });
+  assert.equal(outages.length, 1);
+  const earlyMs = failureMs - timestampMs(outages[0]?.startTime ?? assert.fail());
+  assert.ok(earlyMs >= 0 && earlyMs <= toleranceMs, `it is dated ${earlyMs} ms before the failure`);
+  assert.match(summary, /Nothing served for up to [56]m\w*, until/);
+}
+
+scenario("an outage counts from a power failure that has also ended the quorum", async (scene) => {
+  const web = await startWeb(scene, { count: 1 });
+  const machine = await scene.machineOf(web.members()[0]?.intent.name ?? "");
+  await scene.pass(40_000);
+  const failureMs = scene.cluster.clock.now();
+  machine.powerOff();
+  const restoreQuorum = loseQuorum(scene.cluster);
+  await scene.pass(300_000);
+  restoreQuorum();
+  await scene.pass(90_000);
+  await assertOutageSince(scene, failureMs, 3_000);
+});
+
+scenario("an outage counts from the power failure of the only machine", { nodes: 1, servers: 1 }, async (scene) => {
+  await startWeb(scene, { count: 1 });
+  await scene.pass(100_000);
+  const failureMs = scene.cluster.clock.now();
+  scene.machine("node-1").powerOff();
+  await scene.pass(300_000);
+  scene.machine("node-1").start();
+  await scene.pass(60_000);
+  // A server that has just started knows only the leader's last save.
+  await assertOutageSince(scene, failureMs, 75_000);
+});
 
 scenario("a service's summary and timeline have the releases and the problems of its group", async (scene) => {
   const web = await startWeb(scene);
