@@ -3,8 +3,9 @@ import { describe, test } from "node:test";
 import fc from "fast-check";
 import { CHECK_USER_AGENT } from "#model/network/network.ts";
 import { CLIENT_SERVICE_NAME, type RecordedSpan } from "#model/telemetry/recorded-span.ts";
-import type { TraceQuery } from "#model/telemetry/trace-search.ts";
+import { durationOf, type TraceQuery } from "#model/telemetry/trace-search.ts";
 import { EDGE_SERVICE_NAME } from "#telemetry/span-keeper.ts";
+import { aGuestSpan, type GuestSpanOptions, tracesRequest } from "#test/support/guest-requests.ts";
 import { aVm, FAILED, newTraceId, openHistoryBench, SEALING_MS } from "#test/support/history-bench.ts";
 import { readSpans } from "#test/support/memory-history.ts";
 import { buildSpan } from "#test/support/spans.ts";
@@ -58,6 +59,27 @@ describe("a trace", () => {
     }
     assert.deepEqual(await bench.list({ projects: ["shop"], text: "foreign" }), []);
     assert.deepEqual((await bench.list()).map(({ name }) => name).toSorted(), ["foreign", "own"]);
+  });
+
+  test("is listed by its outermost span, although a guest's clock is behind", async (context) => {
+    const bench = openHistoryBench(context);
+    const nowMs = bench.clock.now();
+    const parentSpanId = "c".repeat(16);
+    async function listedOf(ofEdge: GuestSpanOptions, ofGuest: GuestSpanOptions): Promise<string[]> {
+      const traceId = newTraceId();
+      const edge = aGuestSpan({ traceId, name: "edge", startTimeMs: nowMs - 100, durationMs: 20, ...ofEdge });
+      const bytes = tracesRequest([edge], { "service.name": EDGE_SERVICE_NAME });
+      bench.send(web, [{ traceId, name: "guest", startTimeMs: nowMs - 900, durationMs: 10, ...ofGuest }]);
+      await bench.pass(SEALING_MS);
+      bench.history.spans.keepOfVm({ vm: web, request: { bytes, items: 1 } });
+      const listed = await bench.list({ text: traceId });
+      return listed.map((trace) => `${trace.name} ${durationOf(trace)}`);
+    }
+    assert.deepEqual(await listedOf({}, { parentSpanId }), ["edge 20"]);
+    assert.deepEqual(await listedOf({ parentSpanId }, { parentSpanId }), ["edge 20"], "the client has the root");
+    assert.deepEqual(await listedOf({}, {}), ["edge 20"], "they are the halves of a request");
+    assert.deepEqual(await listedOf({ parentSpanId }, { durationMs: 850 }), ["guest 850"]);
+    assert.deepEqual(await listedOf({ parentSpanId }, { parentSpanId, durationMs: 850 }), ["guest 850"]);
   });
 
   test("of a boot has the traces that began during it", async (context) => {

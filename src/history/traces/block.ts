@@ -86,6 +86,8 @@ function headOf(shape: Shape, traceId: string, startTimeMs: number, endTimeMs: n
     isFailed: shape.isFailed,
     isOfApplication: shape.isOfApplication,
     isCheck: shape.isCheck,
+    hasRoot: shape.hasRoot,
+    beginsInGuest: shape.beginsInGuest,
     isCopy: shape.isCopy,
     isExample: shape.isExample,
     texts: shape.texts,

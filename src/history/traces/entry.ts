@@ -87,7 +87,7 @@ export function* entriesOf(batch: SpanBatch, onTooLarge: () => void): Generator<
   }
 }
 
-function headOf(span: WireReader, facts: SpanFacts, { vm, service }: SpanOrigin, batch: SpanBatch): Head {
+function headOf(span: WireReader, facts: SpanFacts, { vm, service, isGuest }: SpanOrigin, batch: SpanBatch): Head {
   const { traceId, name } = facts;
   // Clients can name any project in their spans.
   const named = vm || service === CLIENT_SERVICE_NAME ? {} : readTexts(span, spanFields.attributes, subjectKeys);
@@ -109,6 +109,8 @@ function headOf(span: WireReader, facts: SpanFacts, { vm, service }: SpanOrigin,
     isFailed: facts.isFailed || request?.isFailed === true,
     isOfApplication: vm !== undefined,
     isCheck: request?.isCheck ?? false,
+    hasRoot: facts.parentSpanId === "",
+    beginsInGuest: isGuest,
     isCopy: batch.copiedFrom !== undefined,
     isExample: batch.exampleIds?.includes(traceId) ?? false,
     texts: [name.toLowerCase(), service.toLowerCase(), vmName],

@@ -50,6 +50,10 @@ export interface TraceSummary {
   readonly group: string;
   readonly route: string;
   readonly isCheck: boolean;
+  /** One of its spans has no parent. Undefined, here and below: an earlier release has summarized it. */
+  readonly hasRoot?: boolean | undefined;
+  /** Its first span has the times of a guest's clock. */
+  readonly beginsInGuest?: boolean | undefined;
 }
 
 /** One node has this of some traces. */
@@ -132,9 +136,21 @@ export function joinSummaries(parts: readonly TraceSummary[], copies: readonly T
   return [...traces.values()];
 }
 
+/** A guest's clock can be behind by more than its node has measured, and then its spans seem to begin before their parents. */
+function comesFirst(one: TraceSummary, other: TraceSummary): boolean {
+  const isEarlier = (one.startTimeMs - other.startTimeMs || other.endTimeMs - one.endTimeMs) < 0;
+  if (!one.beginsInGuest && !other.beginsInGuest) return isEarlier;
+  if (one.hasRoot === undefined || other.hasRoot === undefined) return isEarlier;
+  if (one.hasRoot !== other.hasRoot) return one.hasRoot;
+  if (one.beginsInGuest && other.beginsInGuest) return isEarlier;
+  // Two roots are the halves of a request. Without a root, the guest is the caller only if its part surrounds the other.
+  const [guest, node] = one.beginsInGuest ? [one, other] : [other, one];
+  const isGuestFirst = !guest.hasRoot && guest.startTimeMs < node.startTimeMs && guest.endTimeMs > node.endTimeMs;
+  return one === (isGuestFirst ? guest : node);
+}
+
 export function joinParts<T extends TraceSummary>(one: T, other: T): T {
-  const isFirst = (one.startTimeMs - other.startTimeMs || other.endTimeMs - one.endTimeMs) < 0;
-  const [first, second] = isFirst ? [one, other] : [other, one];
+  const [first, second] = comesFirst(one, other) ? [one, other] : [other, one];
   // Some spans have only the name of their VM, and some only its ID.
   const isIncomplete = first.vmId === "" || (first.vmName === "" && second.vmId !== "");
   const { vmId, vmName } = isIncomplete ? second : first;
@@ -149,5 +165,6 @@ export function joinParts<T extends TraceSummary>(one: T, other: T): T {
     isFailed: one.isFailed || other.isFailed,
     isOfApplication: one.isOfApplication || other.isOfApplication,
     isCheck: one.isCheck || other.isCheck,
+    hasRoot: second.hasRoot === true || first.hasRoot,
   };
 }
