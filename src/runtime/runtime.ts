@@ -415,7 +415,8 @@ export type MachineEvent =
   /** Something does not work as it should, although the guest runs. */
   | { readonly kind: "warned"; readonly message: string; readonly timeMs: number }
   | ({ readonly kind: "noticed"; readonly timeMs: number } & GuestNotice)
-  | { readonly kind: "exited"; readonly exit: VmExit };
+  /** `boot`: the guest has booted, but has ended before it was ready. */
+  | { readonly kind: "exited"; readonly exit: VmExit; readonly boot?: GuestBoot };
 
 /** The guest has killed a process for lack of memory, or starts one of several programs again. */
 export interface GuestNotice {

@@ -120,6 +120,9 @@ test("a VM shows the exit code or the signal of its program, and its restart pol
   });
   assert.equal(completed.nextRestartTime, undefined);
   assert.match((await node.cli(["vm", "logs", "job"])).stdout, /^done/m);
+  await waitFor("the boot in the trace of the short program", async () =>
+    /guest\.boot.*guest\.init/s.test((await node.cli(["vm", "trace", "job"])).stdout),
+  );
 
   const once = ["--restart", "never"];
   await create("missing", ...once, "--entrypoint", "httpd");

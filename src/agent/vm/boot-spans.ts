@@ -47,6 +47,13 @@ export function planBootTimeline(boot: GuestBoot): BootTimeline {
   };
 }
 
+/** The boot of a guest that was never ready ends with the start of its program. */
+export function planUnreadyTimeline(boot: GuestBoot): BootTimeline {
+  const timeline = planBootTimeline(boot);
+  const parts = timeline.parts.filter(({ part }) => part !== "ready");
+  return { ...timeline, endTimeMs: parts.at(-1)?.endTimeMs ?? timeline.endTimeMs, parts };
+}
+
 /** The value comes from the guest, and cannot be trusted. */
 function seconds(value: number): number {
   return Number.isFinite(value) && value > 0 ? value : 0;

@@ -12,7 +12,7 @@ import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
 import { planWaitSpan } from "#model/telemetry/vm-wait.ts";
 import type { GuestBoot, Machine, MachineEvent, RuntimeCapabilities } from "#runtime/runtime.ts";
 import type { ManualSpan } from "#telemetry/port.ts";
-import { type BootPart, planBootTimeline } from "./boot-spans.ts";
+import { type BootPart, planBootTimeline, planUnreadyTimeline } from "./boot-spans.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import type { GuestEnd } from "../state/guest-end.ts";
 import type { StepTrace } from "./vm-operation.ts";
@@ -26,7 +26,8 @@ export interface BootAttempt {
   launched(machine: Machine): void;
   /** Records the guest's boot. */
   ready(event: GuestReady): void;
-  exited(exit: VmExit): void;
+  /** Records the boot of a guest that was never ready, if that is known. */
+  exited(exit: VmExit, boot: GuestBoot | undefined): void;
   failed(error: unknown, timeMs: number): void;
 }
 
@@ -103,8 +104,9 @@ export function beginBootAttempt(options: BootAttemptOptions): BootAttempt {
       end(timeMs);
       if (recoveryOf !== undefined) vmTelemetry.recovered(recoveryOf.exit, source, downForMs(), start.context);
     },
-    exited({ cause, timeMs }) {
+    exited({ cause, timeMs }, boot) {
       if (!isOpen) return;
+      if (boot !== undefined) recordGuestBoot(options, start.context, undefined, boot);
       // A short program, such as that of a job, can succeed before its guest reports that it is ready.
       if (cause === "completed" && assignment.spec.restartPolicy !== "always") end(timeMs);
       else end(timeMs, new BlixardError("VM_FAILED", `the guest ended before it was ready: ${cause}`));
@@ -149,16 +151,17 @@ function startRecovery(options: BootAttemptOptions, exit: VmExit): ManualSpan {
   });
 }
 
+/** @param source undefined: the guest was never ready */
 function recordGuestBoot(
   options: BootAttemptOptions,
   parent: TraceContext,
-  source: ReadinessSource,
+  source: ReadinessSource | undefined,
   boot: GuestBoot,
 ): void {
   const { assignment } = options;
   const { vmTelemetry, capabilities } = options.environment;
   const { tracing } = vmTelemetry.telemetry;
-  const timeline = planBootTimeline(boot);
+  const timeline = source === undefined ? planUnreadyTimeline(boot) : planBootTimeline(boot);
   const guest = { vmId: assignment.vmId, vmName: assignment.vmName, project: assignment.project };
   const bootId = { "blixard.guest.boot_id": boot.bootId };
   const context = tracing.recordSpan(guestBoot, {

@@ -7,7 +7,7 @@ import { BlixardError } from "#base/errors.ts";
 import { incomingCopyOf } from "#disks/rules/disk-copy.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
-import type { DiskFault, Machine, MachineEvent } from "#runtime/runtime.ts";
+import type { DiskFault, GuestBoot, Machine, MachineEvent } from "#runtime/runtime.ts";
 import type { ManualSpan } from "#telemetry/port.ts";
 import { createGuestSignals, type GuestSignals } from "../guest/guest-signals.ts";
 import { type EndFreeze, reportFreeze } from "./freeze-signals.ts";
@@ -33,7 +33,7 @@ export interface VmSignals {
   /** Undefined: the VM has none any more. */
   machineChanged(machine: Machine | undefined): void;
   machineReported(life: VmLife, event: MachineEvent): void;
-  exited(life: VmLife, machine: Machine, exit: VmExit): void;
+  exited(life: VmLife, machine: Machine, exit: VmExit, guestBoot: GuestBoot | undefined): void;
   /** The supervisor ends. The guest may keep running. */
   end(life: VmLife): void;
 }
@@ -185,9 +185,9 @@ export function createVmSignals(environment: VmEnvironment, first: VmLife, repor
       endBoot?.(event.timeMs);
       boot?.ready(event);
     },
-    exited(life, machine, exit) {
+    exited(life, machine, exit, guestBoot) {
       inCurrentTrace(() => vmTelemetry.exited(identityOf(life), machine.instanceId, exit));
-      boot?.exited(exit);
+      boot?.exited(exit, guestBoot);
     },
     end(life) {
       guest.detach();

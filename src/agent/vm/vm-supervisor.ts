@@ -21,7 +21,7 @@ import type { VmSnapshot } from "#disks/rules/vm-snapshot.ts";
 import type { VolumeFile } from "#disks/rules/vm-volumes.ts";
 import { backoffMs, succeeds, unlessAborted } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
-import type { Machine, MachineEvent, RecoveredMachine } from "#runtime/runtime.ts";
+import type { GuestBoot, Machine, MachineEvent, RecoveredMachine } from "#runtime/runtime.ts";
 import { prepareForHostShutdown } from "./drain-step.ts";
 import { createVmCopies, type VmCopies } from "#disks/node/vm-copies.ts";
 import { executeStep } from "./execute-step.ts";
@@ -238,13 +238,13 @@ function createVmState(options: VmSupervisorOptions, stopped: AbortSignal) {
   }
 
   function onMachineEvent(from: Machine, event: MachineEvent): void {
-    if (event.kind === "exited") return machineEnded(from, event.exit);
+    if (event.kind === "exited") return machineEnded(from, event.exit, event.boot);
     observe(machineReported(life.observed, event, { ...momentOf(clock), timeMs: event.timeMs }));
     signals.machineReported(life, event);
   }
 
   /** Both the machine and the step that ended it report the end. The first report counts. */
-  function machineEnded(gone: Machine, exit: VmExit): void {
+  function machineEnded(gone: Machine, exit: VmExit, boot?: GuestBoot): void {
     if (machine !== gone) return;
     machine = undefined;
     signals.machineChanged(undefined);
@@ -252,7 +252,7 @@ function createVmState(options: VmSupervisorOptions, stopped: AbortSignal) {
     if (life.observed.machine?.phase === "arriving") return observe(arrivalFailed(life.observed));
     try {
       const hasLeft = life.goal.kind === "assigned" && hasGuestLeft(life.observed, life.goal.assignment);
-      if (!hasLeft) signals.exited(life, gone, exit);
+      if (!hasLeft) signals.exited(life, gone, exit, boot);
     } finally {
       if (!stopped.aborted) observe(observeEnd(life, exit, momentOf(clock)));
     }

@@ -460,11 +460,11 @@ export const qemuSpawn = {
   },
 } as const;
 
-/** Time from the first virtual CPU cycle until the guest is ready. A guest from a template does not boot, but gets its identity. */
+/** Time from the first virtual CPU cycle until the guest is ready, or until its program starts if that ends earlier. A guest from a template does not boot, but gets its identity. */
 export const guestBoot = {
   name: "guest.boot",
   kind: "internal",
-  brief: "Time from the first virtual CPU cycle until the guest is ready. A guest from a template does not boot, but gets its identity.",
+  brief: "Time from the first virtual CPU cycle until the guest is ready, or until its program starts if that ends earlier. A guest from a template does not boot, but gets its identity.",
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },

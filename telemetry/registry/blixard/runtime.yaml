@@ -106,7 +106,7 @@ groups:
     type: span
     span_kind: internal
     stability: development
-    brief: Time from the first virtual CPU cycle until the guest is ready. A guest from a template does not boot, but gets its identity.
+    brief: Time from the first virtual CPU cycle until the guest is ready, or until its program starts if that ends earlier. A guest from a template does not boot, but gets its identity.
     annotations:
       blixard: { span_name: guest.boot }
     attributes:

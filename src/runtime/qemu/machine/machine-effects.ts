@@ -112,7 +112,7 @@ export function performEffect(parts: MachineParts, effect: MachineEffect): void 
       const reason = effect.exit === undefined ? "the node stops" : "the guest has ended, or has left this node";
       if (effect.exit !== undefined) {
         parts.end.onExit(effect.exit);
-        parts.events.push({ kind: "exited", exit: effect.exit });
+        parts.events.push({ kind: "exited", exit: effect.exit, ...(effect.boot && { boot: effect.boot }) });
       }
       // Otherwise, the guest would end its commands only when the next daemon greets it.
       agent.restart(reason);

@@ -6,6 +6,7 @@ import { activityOf } from "../monitor/run-state.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import { QEMU_AGENT_CHANNEL } from "../plan/qemu-plan.ts";
 import { bootMsOf, type MachineInput, newMachineState, planAdoption, stepMachine } from "./machine-state.ts";
+import { findBootAtExit } from "./program-exit.ts";
 
 const begun = { kind: "begun" } as const;
 const reported = { kind: "agent_reported", boot: { hypervisorStartTimeMs: 40, marks: {} } as GuestBoot } as const;
@@ -31,6 +32,24 @@ describe("a guest", () => {
     const effects = follow(machineWith({}), begun, { kind: "sign", source: "ssh" }, reported, reported);
     assert.deepEqual(effects, ["watch_port greet_agent", "", "report record", ""]);
     assert.equal(bootMsOf(stepMachine(machineWith({}), reported, 100).state), 60);
+  });
+
+  test("that ends before it is ready has the boot of its last bytes", () => {
+    const exit = { cause: "completed", exitCode: 0, signal: undefined, detail: "", timeMs: 2500 } as const;
+    const bootAfter = (state: ReturnType<typeof machineWith>, words: unknown) => {
+      const boot = findBootAtExit(`\n${JSON.stringify({ type: "exit", boot: words })}\n`, 3);
+      const [effect] = stepMachine(state, { kind: "exited", exit, boot }, 2600).effects;
+      return effect?.kind === "close" ? effect.boot : assert.fail("it is not closed");
+    };
+    const words = ["b1", "2310", "init=1.20 agent=1.90"];
+    assert.partialDeepStrictEqual(bootAfter(machineWith({}), words), {
+      uptimeSeconds: 2.31,
+      marks: { init: 1.2, agent: 1.9 },
+      receivedTimeMs: 2500,
+    });
+    for (const invalid of [undefined, ["b1", "soon"]]) assert.equal(bootAfter(machineWith({}), invalid), undefined);
+    const ready = stepMachine(machineWith({}), reported, 100).state;
+    for (const state of [ready, machineWith({}, "private")]) assert.equal(bootAfter(state, words), undefined);
   });
 
   test("that has given up a ready command is ready, and says that it is unchecked", () => {

@@ -11,6 +11,7 @@ import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { ReadinessSource } from "#model/vm/vm.ts";
 import { eventsOfFreeze } from "../../machine-events.ts";
 import type { GuestBoot, MachineEvent } from "../../runtime.ts";
+import type { GuestReady } from "../channel/guest-reports.ts";
 import { decideReadiness, type Readiness } from "../guest/guest-readiness.ts";
 import type { GuestActivity } from "../monitor/run-state.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
@@ -48,7 +49,8 @@ export type MachineInput =
   | { readonly kind: "freeze"; readonly freeze: GuestFreeze | undefined }
   /** The guest must not go on: there is nothing to boot, it has the identity of its template, or it has crashed. */
   | { readonly kind: "failed"; readonly reason: ExitReason }
-  | { readonly kind: "exited"; readonly exit: VmExit }
+  /** `boot`: its last bytes have said this. */
+  | { readonly kind: "exited"; readonly exit: VmExit; readonly boot?: GuestReady | undefined }
   | { readonly kind: "let_go" };
 
 export type MachineEffect =
@@ -57,8 +59,8 @@ export type MachineEffect =
   | { readonly kind: "record"; readonly readiness: Readiness }
   | { readonly kind: "greet_agent" | "correct_clock" | "watch_firmware" | "watch_port" | "watch_qemu_agent" }
   | { readonly kind: "kill"; readonly reason: ExitReason }
-  /** Stops watching the guest. `exit`: it has ended. */
-  | { readonly kind: "close"; readonly exit?: VmExit };
+  /** Stops watching the guest. `exit`: it has ended. `boot`: it has booted, but was never ready. */
+  | { readonly kind: "close"; readonly exit?: VmExit; readonly boot?: GuestBoot | undefined };
 
 export interface MachineStep {
   readonly state: MachineState;
@@ -105,8 +107,13 @@ export function stepMachine(state: MachineState, input: MachineInput, timeMs: nu
     }
     case "failed":
       return stepTo(state, { kind: "kill", reason: input.reason });
-    case "exited":
-      return stepTo({ ...state, phase: "ended" }, { kind: "close", exit: input.exit });
+    case "exited": {
+      const { exit } = input;
+      const times = { hypervisorStartTimeMs: state.beginTimeMs, receivedTimeMs: exit.timeMs };
+      const isUnreported = state.ready === undefined && originOf(state) === "boot";
+      const boot = isUnreported ? (state.boot ?? (input.boot && { ...input.boot, ...times })) : undefined;
+      return stepTo({ ...state, phase: "ended" }, { kind: "close", exit, boot });
+    }
     case "let_go":
       return stepTo({ ...state, phase: "let_go" }, { kind: "close" });
   }

@@ -1,8 +1,10 @@
-/** Reads how the program of a container image ended from the guest's last line on the agent's port. Pure. */
+/** Reads how the program of a container image ended, and how its guest had booted, from the guest's last line on the agent's port. Pure. */
 import * as z from "zod/mini";
+import { unlessThrown } from "#base/errors.ts";
 import { matchJson } from "#base/json.ts";
 import { signalNameOf } from "#model/vm/signals.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
+import { type GuestReady, parseReady } from "../channel/guest-reports.ts";
 
 /** `images/demo/container` writes it. */
 const exitReport = z.object({
@@ -17,6 +19,9 @@ const exitReport = z.object({
   program: z.optional(z.string().check(z.regex(/^[a-z0-9-]{0,63}$/))),
 });
 
+/** It has a schema of its own, so that an invalid boot cannot hide the exit. */
+const bootReport = z.object({ type: z.literal("exit"), boot: z.array(z.string()) });
+
 /** The codes of shells and of Docker. */
 const usualMeanings: Readonly<Record<number, string>> = {
   126: ", which usually means that a command cannot be executed",
@@ -25,8 +30,7 @@ const usualMeanings: Readonly<Record<number, string>> = {
 
 /** @param agentTail the last output of the guest's agent. Undefined if it has no such report */
 export function findProgramExit(agentTail: string): Omit<VmExit, "timeMs"> | undefined {
-  // Earlier lines may be the output of a command.
-  const report = matchJson(exitReport, /\n([^\n]*)\n$/.exec(`\n${agentTail}`)?.[1] ?? "");
+  const report = matchJson(exitReport, lastLineOf(agentTail));
   if (report === undefined) return undefined;
   const { code, signal, outOfMemory, stopped, program = "" } = report;
   const subject = program === "" ? "" : `program ${program}: `;
@@ -37,4 +41,15 @@ export function findProgramExit(agentTail: string): Omit<VmExit, "timeMs"> | und
   if (stopped) return { ...how, cause: "shutdown" };
   if (outOfMemory) return { ...how, cause: "out_of_memory" };
   return { ...how, cause: how.exitCode === 0 ? "completed" : "program_failed" };
+}
+
+/** @param ageSeconds the highest possible uptime */
+export function findBootAtExit(agentTail: string, ageSeconds: number): GuestReady | undefined {
+  const report = matchJson(bootReport, lastLineOf(agentTail));
+  return report && unlessThrown(() => parseReady(report.boot, ageSeconds));
+}
+
+/** Earlier lines may be the output of a command. */
+function lastLineOf(tail: string): string {
+  return /\n([^\n]*)\n$/.exec(`\n${tail}`)?.[1] ?? "";
 }

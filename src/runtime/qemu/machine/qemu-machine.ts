@@ -53,6 +53,7 @@ import { applyLimits } from "./machine-limits.ts";
 import { createMachineSnapshots, type MachineSnapshots } from "#disks/qemu/machine-snapshots.ts";
 import { bootMsOf, type MachineInput, type MachineState, newMachineState, stepMachine } from "./machine-state.ts";
 import { readHindrance, readMachineUsage, readThrottledSeconds } from "./machine-usage.ts";
+import { findBootAtExit } from "./program-exit.ts";
 import { openConsole } from "./vm-console.ts";
 import { createMachineVolumes, type MachineVolumes } from "#disks/qemu/machine-volumes.ts";
 import { deletePreviousRoots } from "#disks/qemu/root-disk.ts";
@@ -177,7 +178,8 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
     end(exit) {
       // A guest that is halted may have a write that has failed halfway.
       if (exit.code === 0 && exit.reason === "" && !pause.isHalted) diskCopy.onAtRest();
-      dispatch({ kind: "exited", exit: planVmExit(exit, note) });
+      const boot = findBootAtExit(exit.channelTails["agent"] ?? "", ageSecondsOf(report));
+      dispatch({ kind: "exited", exit: planVmExit(exit, note), boot });
     },
     letGo: () => dispatch({ kind: "let_go" }),
     get freeze() {
