@@ -5,12 +5,12 @@
 import type { Socket } from "node:net";
 import type { Writable } from "node:stream";
 import { BlixardError } from "#base/errors.ts";
-import { encodeRecords } from "#model/log/log-frames.ts";
+import { createSetBackMarker, encodeRecords, findLatestTimeMs } from "#model/log/log-frames.ts";
 import type { ConsoleOutput } from "./console-output.ts";
 import { forwardInput } from "./guest-channel.ts";
 import { createLineWriter } from "./line-writer.ts";
 import { encodeFrameHeader } from "./protocol.ts";
-import { openSerialLog, serialLogLimits, serialLogLimitsOf } from "./serial-log.ts";
+import { openSerialLog, readFramesBackwards, serialLogLimits, serialLogLimitsOf } from "./serial-log.ts";
 
 export interface AttachedConsole {
   /** Resolves when all output is in the log and the guest's followers were closed. */
@@ -41,6 +41,8 @@ const TAIL_BYTES = 8 * 1024;
 
 export async function openSerialHub(logDir: string, onLost?: (bytes: number) => void): Promise<SerialHub> {
   const log = await openSerialLog(logDir, serialLogLimits, onLost);
+  // A log that cannot be read must not keep a guest from starting.
+  const markIfSetBack = createSetBackMarker(await findLatestTimeMs(readFramesBackwards(logDir)).catch(() => 0));
   const followers = new Map<Socket, string | undefined>();
   /** The keys are the IDs of instances. */
   const inputs = new Map<string, Writable>();
@@ -60,7 +62,7 @@ export async function openSerialHub(logDir: string, onLost?: (bytes: number) => 
   }
 
   function append(frames: Buffer): void {
-    written = written.then(() => writeFrames(frames));
+    written = written.then(() => writeFrames(markIfSetBack(frames)));
   }
 
   async function writeFrames(frames: Buffer): Promise<void> {

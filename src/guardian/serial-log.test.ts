@@ -2,9 +2,19 @@ import assert from "node:assert/strict";
 import { mkdir, mkdtemp, open, readdir, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { PassThrough, Readable } from "node:stream";
 import { afterEach, beforeEach, describe, it } from "node:test";
 import fc from "fast-check";
-import { endOffsetOf, listSegments, openSerialLog, readSerialLog, serialLogLimitsOf } from "./serial-log.ts";
+import { outputOf } from "#model/log/log-frames.ts";
+import { openSerialHub } from "./serial-hub.ts";
+import {
+  endOffsetOf,
+  listSegments,
+  openSerialLog,
+  readFramesBackwards,
+  readSerialLog,
+  serialLogLimitsOf,
+} from "./serial-log.ts";
 
 const limits = { capacityBytes: 1000, segmentBytes: 500 };
 /** After the last output of a guest, the log is closed. The next guest continues it. */
@@ -25,6 +35,20 @@ describe("the serial log", () => {
   async function sizeOnDisk(): Promise<number> {
     return (await listSegments(dir)).reduce((sum, segment) => sum + segment.sizeBytes, 0);
   }
+
+  it("marks what a later guardian writes while the clock is behind the log", async (context) => {
+    context.mock.timers.enable({ apis: ["Date"] });
+    for (const timeMs of [5000, 1000, 2000, 6000]) {
+      context.mock.timers.setTime(timeMs);
+      // It is longer than a block, so the next guardian must read on to find the latest time.
+      const blocks = Readable.from([Buffer.from("line\n".repeat(30_000))]);
+      await (await openSerialHub(dir)).attachGuest("guest", { blocks, close: () => {} }, new PassThrough()).drained;
+    }
+    const frames = await Array.fromAsync(readFramesBackwards(dir));
+    assert.equal(outputOf(frames).length, 4 * 150_000);
+    const kinds = new Set(frames.toReversed().map(({ timeMs, isSetBack }) => `${timeMs} ${isSetBack}`));
+    assert.deepEqual([...kinds], ["5000 false", "1000 true", "2000 true", "6000 false"]);
+  });
 
   it("follows a limit that a later guest raises or lowers", async () => {
     const log = await openSerialLog(dir, limits);

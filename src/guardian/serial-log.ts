@@ -8,7 +8,7 @@
 import { constants, type FileHandle, open, readdir, stat, unlink } from "node:fs/promises";
 import { join } from "node:path";
 import { unlessMissing } from "#base/system-error.ts";
-import { outputOf, parseFrames } from "#model/log/log-frames.ts";
+import { type LogFrame, MAXIMUM_FRAME_BYTES, outputOf, parseFrames } from "#model/log/log-frames.ts";
 
 export interface SerialLogLimits {
   /** Maximum size of all segments together. */
@@ -75,6 +75,26 @@ export async function* readSerialLog(
       offset += bytesRead;
     }
   }
+}
+
+/** The newest comes first. Offsets are not exact before a gap. */
+export async function* readFramesBackwards(dir: string): AsyncGenerator<LogFrame> {
+  const segments = await listSegments(dir);
+  const firstOffset = segments[0]?.startOffset ?? 0;
+  for (let end = endOffsetOf(segments); end > firstOffset;) {
+    const start = Math.max(firstOffset, end - 2 * MAXIMUM_FRAME_BYTES);
+    const pieces = await Array.fromAsync(readSerialLog(dir, start, end));
+    const frames = parseFrames(Buffer.concat(pieces.map(({ data }) => data)), start);
+    yield* frames.toReversed();
+    // The next block has the frame that this one has cut, and it skips a gap at once.
+    const next = frames[0]?.offset ?? start + MAXIMUM_FRAME_BYTES;
+    end = start === firstOffset ? start : endOfStored(segments, next);
+  }
+}
+
+/** Returns where the stored bytes before this offset end. */
+function endOfStored(segments: readonly Segment[], offset: number): number {
+  return Math.min(offset, endOffsetOf(segments.filter(({ startOffset }) => startOffset < offset)));
 }
 
 const TAIL_BYTES = 4 * 1024;

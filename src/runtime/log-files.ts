@@ -1,7 +1,7 @@
 /** Declares where a runtime keeps serial logs. `model/vm/vm-log.ts` names the files, and `agent/log/` uses them. */
 import type { Clock } from "#base/clock.ts";
 import { unlessAborted } from "#base/waiting.ts";
-import { encodeOutput, encodeRecords } from "#model/log/log-frames.ts";
+import { createSetBackMarker, encodeOutput, encodeRecords } from "#model/log/log-frames.ts";
 import { type StoredLogFile, vmLogLimits } from "#model/vm/vm-log.ts";
 
 /** The records of one write have at most this size together, so that they fit into a request to the guardian. */
@@ -35,6 +35,7 @@ const OWN = "serial-0.log";
 export function createMemoryLogFiles(clock: Pick<Clock, "now">): MemoryLogFiles {
   const folders = new Map<string, Map<string, Uint8Array>>();
   const contentOf = (vmId: string, name: string): Uint8Array => folders.get(vmId)?.get(name) ?? new Uint8Array();
+  const markers = new Map<string, (frames: Buffer) => Buffer>();
   let written = Promise.withResolvers<void>();
 
   function append(vmId: string, name: string, data: Uint8Array): void {
@@ -47,7 +48,8 @@ export function createMemoryLogFiles(clock: Pick<Clock, "now">): MemoryLogFiles 
     if (folders.get(vmId)?.size === 0) folders.delete(vmId);
   }
 
-  function write(vmId: string, frames: Uint8Array): void {
+  function write(vmId: string, unmarked: Buffer): void {
+    const frames = markers.getOrInsertComputed(vmId, () => createSetBackMarker())(unmarked);
     if (contentOf(vmId, OWN).length + frames.length <= vmLogLimits.bytes) append(vmId, OWN, frames);
     written.resolve();
     written = Promise.withResolvers();
@@ -73,6 +75,9 @@ export function createMemoryLogFiles(clock: Pick<Clock, "now">): MemoryLogFiles 
     },
     write: (vmId, text) => write(vmId, encodeOutput(clock.now(), Buffer.from(text))),
     writeRecords: async (vmId, records) => write(vmId, encodeRecords(clock.now(), records)),
-    removeOwn: (vmId) => remove(vmId, OWN),
+    removeOwn(vmId) {
+      remove(vmId, OWN);
+      markers.delete(vmId);
+    },
   };
 }

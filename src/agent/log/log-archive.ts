@@ -20,11 +20,13 @@ import {
   keptLogLimits,
   planEviction,
 } from "#model/log/kept-logs.ts";
+import { findLatestTimeMs } from "#model/log/log-frames.ts";
 import { type LogFile, logFileName, orderLogFiles } from "#model/vm/vm-log.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import type { LogFiles } from "#runtime/log-files.ts";
 import type { VmQueues } from "#runtime/vm-queues.ts";
 import type { Telemetry } from "#telemetry/port.ts";
+import { framesBefore } from "./read-frames.ts";
 
 export interface LogArchiveOptions {
   readonly logFiles: LogFiles;
@@ -148,7 +150,11 @@ export function createLogArchive(options: LogArchiveOptions, inTurn: VmQueues): 
 
   return {
     async describe(assignment) {
-      const vm = formerVmOf(assignment, clock.now());
+      const { vmId, epoch } = assignment;
+      const files = orderLogFiles(await logFiles.list(vmId), epoch).filter((file) => file.epoch === epoch);
+      // A search skips a VM that has left before its period, so no line may be later, whatever the clock shows now.
+      const latestTimeMs = await findLatestTimeMs(framesBefore({ logFiles, vmId, files }, Infinity)).catch(() => 0);
+      const vm = formerVmOf(assignment, Math.max(clock.now(), latestTimeMs));
       if (vm === undefined) return;
       await forget(vm.id);
       await logFiles.append(vm.id, LEFT, Buffer.from(JSON.stringify(vm)));

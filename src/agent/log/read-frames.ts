@@ -1,6 +1,6 @@
 /** Reads the frames of one part of a VM's log, in either direction. A frame may lie in several files, but in no gap. */
 import { joinFrames } from "#model/log/log-entries.ts";
-import { type LogFrame, MAXIMUM_FRAME_BYTES, parseFrames } from "#model/log/log-frames.ts";
+import { isAllBefore, type LogFrame, MAXIMUM_FRAME_BYTES, parseFrames } from "#model/log/log-frames.ts";
 import type { LogFile } from "#model/vm/vm-log.ts";
 import type { LogFiles } from "#runtime/log-files.ts";
 
@@ -47,17 +47,17 @@ export async function* wholeLines(part: StoredPart, offset: number, isBackward: 
   if (held !== undefined) yield held;
 }
 
-/** Returns the end of the last frame before this time, or 0. If the clock was set back, it finds one such place. */
+/** Returns an offset before which all frames are older than this time. It is the last one, unless a clock was set back. */
 export async function findTime(part: StoredPart, timeMs: number): Promise<number> {
   let low = 0;
   for (let high = lengthOf(part); high - low > BLOCK_BYTES;) {
     const middle = Math.floor((low + high) / 2);
     const { value: frame } = await framesAfter(part, middle).next();
-    if (frame !== undefined && frame.timeMs < timeMs) low = frame.endOffset;
+    if (frame !== undefined && isAllBefore(frame, timeMs)) low = frame.endOffset;
     else high = middle;
   }
   for await (const frame of framesAfter(part, low)) {
-    if (frame.timeMs >= timeMs) break;
+    if (!isAllBefore(frame, timeMs)) break;
     low = frame.endOffset;
   }
   return low;

@@ -94,13 +94,15 @@ describe("the pages of a search", () => {
       fc.assert(
         fc.asyncProperty(someLines, aPaging, fc.nat(40), async (lines, paging, skipped) => {
           const { write, remove, read } = aNode(t);
-          const sinceMs = clockJumps ? 0 : skipped;
-          for (const [index, { vmId, length, timeMs }] of lines.entries()) {
-            write(vmId, `${index}${" ".repeat(length)}`, clockJumps ? timeMs : index);
+          const sinceMs = clockJumps ? skipped % 10 : skipped;
+          const timesMs = lines.map(({ timeMs }, index) => (clockJumps ? timeMs : index));
+          for (const [index, { vmId, length }] of lines.entries()) {
+            write(vmId, `${index}${" ".repeat(length)}`, timesMs[index]);
           }
           for (const vmId of ["a", "b", "c"]) await remove(vmId);
           const found = (await read({ ...paging, sinceMs })).map(Number);
-          assert.deepEqual(clockJumps ? found.toSorted((a, b) => a - b) : found, [...lines.keys()].slice(sinceMs));
+          const wanted = timesMs.flatMap((timeMs, index) => (timeMs >= sinceMs ? index : []));
+          assert.deepEqual(clockJumps ? found.toSorted((a, b) => a - b) : found, wanted);
         }),
       ));
   }
@@ -146,6 +148,16 @@ describe("the logs of deleted VMs", () => {
       await clock.advance(1.1 * dayMs);
       assert.deepEqual(await read(), ["last"]);
     }
+  });
+
+  test("are found by the time of their lines, although the clock was behind at the deletion", async (t) => {
+    const { write, remove, read, clock } = aNode(t);
+    const sinceMs = clock.now();
+    write("a", "in time", sinceMs);
+    clock.setTime(1000);
+    write("a", "in 1970", 1000);
+    await remove("a");
+    assert.deepEqual(await read({ sinceMs }), ["in time"]);
   });
 
   test("keep their age when the daemon starts again, also with a clock that is a month ahead", async (t) => {

@@ -4,6 +4,7 @@ import { createSlots } from "#base/slots.ts";
 import { createTurns, type Turns } from "#base/turns.ts";
 import { chooserOf, type FormerVm } from "#model/log/kept-logs.ts";
 import { entriesOfFrame, matcherOf, noticeOfGap } from "#model/log/log-entries.ts";
+import { isAllBefore } from "#model/log/log-frames.ts";
 import { createPageBuilder, createPageRoom } from "#model/log/log-page.ts";
 import type { LogBatch, LogPage, LogQuery, NodeLogPage, PresentVm } from "#model/log/log-query.ts";
 import { type LogFile, missingStays } from "#model/vm/vm-log.ts";
@@ -104,7 +105,7 @@ async function readPart(stored: StoredPart, order: PartOrder): Promise<LogPage> 
   const pageOf = (horizon?: number): LogPage => ({ readings: [{ part, offset, endOffset, batches }], horizon });
 
   for await (const frame of wholeLines(stored, offset, isBackward)) {
-    if (isBackward && frame.timeMs < sinceMs) break;
+    if (isBackward && isAllBefore(frame, sinceMs)) break;
     rank = Math.max(rank, isBackward ? -frame.timeMs : frame.timeMs);
     if (rank > order.horizon || workBytes <= 0 || room.isFull()) return pageOf(rank);
     const all = entriesOfFrame(frame, vm);

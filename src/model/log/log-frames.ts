@@ -5,11 +5,16 @@
  *
  * The two marks are escaped in the content. So a guest cannot forge a frame, and a reader can begin anywhere and go in
  * both directions without an index. A frame that has lost a part is ignored.
+ *
+ * A time begins with a zero if an earlier frame has a later time, as after a clock was set back. A search by time may
+ * stop only at the other frames.
  */
 
 export interface LogFrame {
   readonly kind: "output" | "record";
   readonly timeMs: number;
+  /** An earlier frame has a later time. */
+  readonly isSetBack: boolean;
   /** `contentOf` reads it. */
   readonly escaped: Buffer;
   readonly offset: number;
@@ -29,6 +34,7 @@ const ESCAPED_BIT = 0x40;
 const NEWLINE = 0x0a;
 const HEAD = /^([or])(\d{1,15}) /;
 const HEAD_BYTES = 17;
+const BEFORE_TIME = new RegExp(`${String.fromCodePoint(START)}[or]`, "g");
 
 export function encodeFrame(kind: LogFrame["kind"], timeMs: number, content: Buffer): Buffer {
   const head = Buffer.from(`${String.fromCodePoint(START)}${kind[0]}${Math.max(0, Math.floor(timeMs))} `);
@@ -55,6 +61,38 @@ export function encodeRecords(timeMs: number, records: readonly string[]): Buffe
   return Buffer.concat(records.map((record) => encodeFrame("record", timeMs, Buffer.from(record))));
 }
 
+/**
+ * Returns a function through which all that is added to one log must pass. The frames of one call have the same time.
+ * @param latestTimeMs of the frames that the log has already
+ */
+export function createSetBackMarker(latestTimeMs = 0): (frames: Buffer) => Buffer {
+  return (frames) => {
+    const timeMs = Number(headAt(frames, 0)[2] ?? latestTimeMs);
+    if (timeMs < latestTimeMs) return Buffer.from(frames.toString("latin1").replace(BEFORE_TIME, "$&0"), "latin1");
+    latestTimeMs = timeMs;
+    return frames;
+  };
+}
+
+/** Returns the latest time in a log, or 0. It usually needs only the newest frame. */
+export async function findLatestTimeMs(newestFirst: AsyncIterable<LogFrame>): Promise<number> {
+  let latestTimeMs = 0;
+  for await (const { timeMs, isSetBack } of newestFirst) {
+    latestTimeMs = Math.max(latestTimeMs, timeMs);
+    if (!isSetBack) break;
+  }
+  return latestTimeMs;
+}
+
+/** Returns whether this frame and all before it are older than the time. */
+export function isAllBefore(frame: LogFrame, timeMs: number): boolean {
+  return frame.timeMs < timeMs && !frame.isSetBack;
+}
+
+function headAt(piece: Buffer, start: number): readonly string[] {
+  return HEAD.exec(piece.toString("latin1", start + 1, start + 1 + HEAD_BYTES)) ?? [];
+}
+
 /** Returns the whole frames in a piece of a log that begins at `offset`. */
 export function parseFrames(piece: Buffer, offset = 0): LogFrame[] {
   const frames: LogFrame[] = [];
@@ -62,11 +100,12 @@ export function parseFrames(piece: Buffer, offset = 0): LogFrame[] {
     const end = piece.indexOf(END, first);
     if (end === -1) break;
     const start = piece.lastIndexOf(START, end);
-    const [head, kind, time] = HEAD.exec(piece.toString("latin1", start + 1, start + 1 + HEAD_BYTES)) ?? [];
+    const [head, kind, time = ""] = headAt(piece, start);
     if (head !== undefined) {
       frames.push({
         kind: kind === "o" ? "output" : "record",
         timeMs: Number(time),
+        isSetBack: time.length > 1 && time.startsWith("0"),
         escaped: piece.subarray(start + 1 + head.length, end),
         offset: offset + start,
         endOffset: offset + end + 1,
