@@ -7,7 +7,7 @@
 import type { Flow } from "#gen/api/blixard/v1/connection_pb.ts";
 import type { Service } from "#gen/api/blixard/v1/service_pb.ts";
 import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
-import { GATEWAY, OUTSIDE } from "#model/network/network-texts.ts";
+import { DELETED_SUFFIX, GATEWAY, OUTSIDE } from "#model/network/network-texts.ts";
 import { stateName } from "./vm-texts.ts";
 
 export interface MapSubjects {
@@ -29,7 +29,7 @@ export interface MapEnd extends MapPlace {
   /** Links name their ends by this, because a VM and a service may have the same name. */
   readonly id: string;
   readonly name: string;
-  readonly kind: "vm" | "service" | "outside" | "address";
+  readonly kind: "vm" | "service" | "outside" | "address" | "deleted";
 }
 
 export interface MapLink {
@@ -107,7 +107,7 @@ export function planNetworkMap(subjects: MapSubjects): NetworkMap {
   );
   const placeOf = (stop: string): MapPlace => places.get(stop) ?? { column: 0, row: 0 };
   return {
-    ends: [...names].map((id) => ({ id, name: id.replace(SERVICE_PREFIX, ""), kind: kindOf(id), ...placeOf(id) })),
+    ends: [...names].map((id) => ({ id, name: nameOf(id), kind: kindOf(id), ...placeOf(id) })),
     links: edges.map((edge, index) => ({
       ...edge,
       way: ways[index]?.stops.map(placeOf) ?? [],
@@ -119,9 +119,14 @@ export function planNetworkMap(subjects: MapSubjects): NetworkMap {
   };
 }
 
+function nameOf(id: string): string {
+  return id.replace(SERVICE_PREFIX, "").replace(DELETED_SUFFIX, "");
+}
+
 /** Names have no dots. */
 function kindOf(id: string): MapEnd["kind"] {
   if (id === OUTSIDE) return "outside";
+  if (id.endsWith(DELETED_SUFFIX)) return "deleted";
   if (id.startsWith(SERVICE_PREFIX)) return "service";
   return id === GATEWAY || /[.:]/.test(id) ? "address" : "vm";
 }
@@ -133,9 +138,10 @@ function endsOf({ source, target, targetIsService }: Flow, { vms, services }: Ma
   return { source: idOf(source), target: idOf(target, targetIsService) };
 }
 
-/** Only a connection of a VM or from outside can be tried again. */
+/** Only a connection of a VM or from outside can be tried again, and only while its target exists. */
 export function canExplain(flow: Flow, subjects: MapSubjects): boolean {
-  return ["vm", "outside"].includes(kindOf(endsOf(flow, subjects).source));
+  const { source, target } = endsOf(flow, subjects);
+  return ["vm", "outside"].includes(kindOf(source)) && kindOf(target) !== "deleted";
 }
 
 export interface EndState {

@@ -9,6 +9,8 @@ import { serviceKind } from "#kinds/declared/network/service.ts";
 import { startApi } from "#test/support/api-server.ts";
 import { aTunnel, commandsAt, prepare, prepareShop, quietNode, registerNode } from "#test/support/network-api.ts";
 import { outcomesOf } from "#test/support/outcomes.ts";
+import { removeVm } from "#test/support/remove-vm.ts";
+import { takeOffice } from "#test/support/take-office.ts";
 
 describe("addresses", () => {
   test("VMs and services that two servers create at once fill a range, and no address is held twice", async (context) => {
@@ -394,4 +396,23 @@ test("`network flows` adds up the nodes' flows by name, and `network check` fail
     await fail("network check shop"),
     /^node-1 +works .*\nnode-2 +has problems .*\n\nnode-2: port 8080 is taken\n/m,
   );
+});
+
+test("`network flows` names a deleted VM, and tells it from a new one with its name", async (context) => {
+  const sources: string[] = [];
+  const flow = { protocol: "tcp", port: 5432, verdict: "allowed", packets: 2, bytes: 1024 } as const;
+  const { api, succeed, addressOf, vmOf } = await prepareShop(context, {
+    async inspect(nodeId) {
+      const flows = sources.map((sourceAddress) => ({ ...flow, sourceAddress, targetAddress: addressOf("db") ?? "" }));
+      return { ...quietNode, flows: nodeId === "node-2" ? flows : [] };
+    },
+  });
+  await succeed("vm create run --image demo --network shop");
+  sources.push(addressOf("run") ?? "");
+  const stored = api.cache.snapshot().intents.get(vmOf("run").intent.id) ?? assert.fail();
+  const revision = await removeVm(api.store, await takeOffice(api.store), stored);
+  await api.cache.waitForRevision(revision ?? assert.fail(), context.signal);
+  await succeed("vm create run --image demo --network shop");
+  sources.push(addressOf("run") ?? "");
+  assert.match(await succeed("network flows shop"), /^run \(deleted\) +db +5432\/tcp +allowed +2 .*\nrun +db /m);
 });

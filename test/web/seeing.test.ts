@@ -263,6 +263,20 @@ test("a map shows states, and no label covers another one where lines cross", as
       assert.ok(isBefore(one, other) || isBefore(other, one), JSON.stringify([one, other]));
 });
 
+test("a map names a deleted VM, without a link and without a question about its flows", async () => {
+  const flows = [
+    { source: "db (deleted)", target: "db", protocol: "tcp", port: 5432 },
+    { source: "web-1", target: "web-canary (deleted)", protocol: "tcp", port: 80 },
+  ];
+  await using console = await openScriptedConsole(browser, { ...shopScript, InspectNetwork: () => ({ flows }) });
+  await console.open("/networks/shop");
+  const map = console.page.getByRole("group", { name: "Map of the network" });
+  await map.getByRole("link", { name: "db VM, running" }).waitFor();
+  assert.deepEqual(await map.locator('[data-kind="deleted"]').allTextContents(), ["db deleted", "web-canary deleted"]);
+  assert.equal(await map.getByRole("link", { name: "deleted" }).count(), 0);
+  assert.equal(await console.page.getByRole("button", { name: /^Why/ }).count(), 0);
+});
+
 test("a link to a VM of a forbidden project shows the refusal, and does not fill the audit log", async () => {
   let [denials, polls] = [0, 0];
   await using console = await openScriptedConsole(browser, {

@@ -9,10 +9,14 @@ import { routeKind } from "#kinds/declared/network/route.ts";
 import { asServedIn } from "#kinds/declared/network/route-move.ts";
 import { serviceKind } from "#kinds/declared/network/service.ts";
 import { gatewayOf } from "#model/address-range.ts";
-import { GATEWAY, OUTSIDE } from "#model/network/network-texts.ts";
+import { DELETED_SUFFIX, GATEWAY, OUTSIDE } from "#model/network/network-texts.ts";
 import { isInRange } from "#model/network/plan-address.ts";
+import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import { needsOf, whyNodeCannotJoin } from "#model/cluster/network-support.ts";
 import type { NetworkFlow, NetworkReport, NodePlanes } from "#network/network-plane.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+
+type InspectedView = KindView & Pick<StoreView, "formerHolder">;
 
 export interface NetworkOnNode {
   readonly nodeId: string;
@@ -39,7 +43,7 @@ const MAXIMUM_FLOWS = 1_000;
 
 export async function inspectNetwork(
   planes: NodePlanes,
-  view: () => KindView,
+  view: () => InspectedView,
   network: ObjectOf<Network>,
   signal: AbortSignal,
 ): Promise<InspectedNetwork> {
@@ -93,15 +97,17 @@ export async function inspectNetwork(
 }
 
 /** Adds up the flows that have the same names: a VM that has moved has flows on two nodes. Pure. */
-export function nameFlows(
-  view: KindView,
+function nameFlows(
+  view: InspectedView,
   network: ObjectOf<Network>,
   flows: readonly NetworkFlow[],
 ): readonly NamedFlow[] {
   const { id, range } = networkOf(network);
   const holders = view.claims(addressScope(id));
   const nameOf = (address: string): string =>
-    holders.get(address)?.name ?? (address === gatewayOf(range) ? GATEWAY : address);
+    holders.get(address)?.name ??
+    findDeletedName(view, id, address) ??
+    (address === gatewayOf(range) ? GATEWAY : address);
   const sums = new Map<string, NamedFlow>();
   for (const { sourceAddress, targetAddress, protocol, port, verdict, packets, bytes } of flows) {
     const source = isInRange(range, sourceAddress) ? nameOf(sourceAddress) : OUTSIDE;
@@ -113,4 +119,14 @@ export function nameFlows(
     sums.set(key, { ...flow, packets: before.packets + packets, bytes: before.bytes + bytes });
   }
   return [...sums.values()].toSorted((left, right) => +right.refused - +left.refused || right.bytes - left.bytes);
+}
+
+/** Flows outlast their ends, such as a canary or the run of a job. */
+function findDeletedName(view: InspectedView, networkId: string, address: string): string | undefined {
+  const holder = view.formerHolder(addressScope(networkId), address);
+  if (holder === undefined) return undefined;
+  const vm = view.vm(holder.id);
+  const isDeleted =
+    vm === undefined ? view.objectById(serviceKind, holder.id) === undefined : isBeingDeleted(vm.intent);
+  return isDeleted ? holder.name + DELETED_SUFFIX : undefined;
 }

@@ -72,7 +72,7 @@ export interface Target {
   readonly steps: readonly Step[];
 }
 
-export type View = KindView & Pick<StoreView, "findVm">;
+export type View = KindView & Pick<StoreView, "findVm" | "formerHolder">;
 const MAXIMUM_NAMED = 3;
 
 export const passed = (stage: Step["stage"], message: string): Step => ({ stage, result: "passed", message });

@@ -7,6 +7,8 @@ import type { HealthCheck, NetworkRule, PortRange, Selector, ServicePort } from 
 export const OUTSIDE = "outside";
 /** In flows, the name of the address from which nodes check and forward. */
 export const GATEWAY = "gateway";
+/** In flows, this follows the name of a VM or service that is gone, because a new one may have that name. */
+export const DELETED_SUFFIX = " (deleted)";
 const HIGHEST_PORT = 65_535;
 
 /** @param terms valid */

@@ -20,6 +20,9 @@ const BUILT_IN_ID = "00000000-0000-8000-8000-000000000000";
 const noHolders: ReadonlyMap<string, ObjectReference> = new Map();
 const noPaths: ReadonlySet<string> = new Set();
 
+/** Flows are shown for five minutes, and a cluster deletes fewer VMs in that time. */
+const MAXIMUM_FORMER_HOLDERS = 10_000;
+
 export function createObjectIndex() {
   const byPath = new Map<string, Versioned<ObjectOf>>();
   /** The key is `kind/id`. */
@@ -30,6 +33,8 @@ export function createObjectIndex() {
   const usedPaths = new Map<string, Set<string>>();
   const claims = new Map<string, Map<string, ObjectReference>>();
   const claimRevisions = new Map<string, bigint>();
+  /** The keys are a scope and a value. The oldest comes first. */
+  const formerHolders = new Map<string, ObjectReference>();
   const servingHistories = new Map<string, Versioned<ServingHistory>>();
   const historyIds = new Map<string, Set<string>>();
   const holderOf = valueOf(holderCodec);
@@ -79,6 +84,7 @@ export function createObjectIndex() {
       usersOf: (used) => users.get(pathOf(used)) ?? noHolders,
       pathsUsedBy: (id) => usedPaths.get(id) ?? noPaths,
       claims: (scope) => claims.get(scope) ?? noHolders,
+      formerHolder: (scope, value) => formerHolders.get(`${scope}/${value}`),
       claimRevision: (scope) => claimRevisions.get(scope) ?? 0n,
     } satisfies Partial<StoreView>,
     changeCount: () => changeCount,
@@ -103,9 +109,12 @@ export function createObjectIndex() {
         if (entry === undefined) deleteIn(usedPaths, userId, path);
         else addIn(usedPaths, userId, path);
       },
-      claims(encodedScope, value, entry) {
-        const scope = decodeURIComponent(encodedScope);
-        setIn(claims, scope, decodeURIComponent(value), entry && holderOf(entry));
+      claims(encodedScope, encodedValue, entry) {
+        const [scope, value] = [decodeURIComponent(encodedScope), decodeURIComponent(encodedValue)];
+        const before = claims.get(scope)?.get(value);
+        setIn(claims, scope, value, entry && holderOf(entry));
+        setOrDelete(formerHolders, `${scope}/${value}`, entry === undefined ? before : undefined);
+        if (formerHolders.size > MAXIMUM_FORMER_HOLDERS) formerHolders.delete(formerHolders.keys().next().value ?? "");
         if (!claims.has(scope)) claimRevisions.delete(scope);
         else if (entry !== undefined && entry.modRevision > (claimRevisions.get(scope) ?? 0n))
           claimRevisions.set(scope, entry.modRevision);

@@ -17,6 +17,7 @@ import type { Vm, VmAssignment, VmIntent, VmStatus } from "#model/vm/vm.ts";
 import type { ReportedVmStatus } from "#wire/vm-status-codec.ts";
 import type { Cluster, LeaseHolder, NodePolicy } from "../records/codecs.ts";
 import type { NeighbourIndex } from "./neighbour-index.ts";
+import type { ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
 import type { MeasuredTime } from "#model/cluster/measured-time.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import type { SortedItems } from "./sorted-set.ts";
@@ -66,6 +67,8 @@ export interface StoreView extends KindView {
   objectRevision(object: ObjectName): bigint | undefined;
   /** No claim that the view has in this scope is newer. */
   claimRevision(scope: string): bigint;
+  /** This cache has seen it give the claim up, and nobody has the claim now. */
+  formerHolder(scope: string, value: string): ObjectReference | undefined;
   /** Paths (`pathOf`) of what the VM or object with this ID uses. */
   pathsUsedBy(id: string): ReadonlySet<string>;
   /** The keys are the IDs of groups and services. */

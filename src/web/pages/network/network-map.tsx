@@ -8,7 +8,7 @@ import { objectPath, vmPath } from "#view/paths.ts";
 import { Link } from "../parts/link.tsx";
 
 const LONGEST_NAME = 15;
-const kindNames = { vm: "VM", service: "service", outside: "clients", address: "address" };
+const kindNames = { vm: "VM", service: "service", outside: "clients", address: "address", deleted: "deleted" };
 
 interface MapProps {
   readonly map: NetworkMap;

@@ -252,7 +252,7 @@ export const NetworkOnNodeSchema: GenMessage<NetworkOnNode> = /*@__PURE__*/
  */
 export type Flow = Message<"blixard.v1.Flow"> & {
   /**
-   * The name of a VM or service, "outside", or an address that has no name.
+   * The name of a VM or service, "NAME (deleted)", "outside", or an address that has no name.
    *
    * @generated from field: string source = 1;
    */
