@@ -99,26 +99,6 @@ describe("the signals of a VM", () => {
     }
   });
 
-  test("have the boot of a guest whose program ends before it is ready", async (t) => {
-    const times = { hypervisorStartTimeMs: 10_000, receivedTimeMs: 13_000, uptimeSeconds: 3 };
-    const boot = { ...times, bootId: "b", marks: { init: 1, agent: 2 }, traceparent: undefined };
-    const exit = { cause: "completed", exitCode: 0, signal: undefined, detail: "", timeMs: 13_000 } as const;
-    const { events, push } = createMachineEvents();
-    const machine = { ...aMachine({ vmId: "vm-1", silent: true }), events };
-    const bench = createAgentBench(t, { launch: async () => machine });
-    await bench.start(anAssignment());
-    push({ kind: "exited", exit, boot });
-    await bench.clock.advance(100);
-    assert.deepEqual(
-      bench.spans("guest.boot", "guest.kernel", "guest.init", "guest.ready").map(({ name, parent }) => [name, parent]),
-      [
-        ["guest.boot", "vm.start"],
-        ["guest.kernel", "guest.boot"],
-        ["guest.init", "guest.boot"],
-      ],
-    );
-  });
-
   test("contain each event in the trace of its cause", async (t) => {
     const bench = createAgentBench(t);
     await bench.start(anAssignment());
@@ -234,4 +214,24 @@ describe("the signals of a VM", () => {
       [],
     );
   });
+});
+
+test("the trace has the boot of a guest whose program ends before it is ready", async (t) => {
+  const times = { hypervisorStartTimeMs: 10_000, receivedTimeMs: 13_000, uptimeSeconds: 3 };
+  const boot = { ...times, bootId: "b", marks: { init: 1, agent: 2 }, traceparent: undefined };
+  const exit = { cause: "completed", exitCode: 0, signal: undefined, detail: "", timeMs: 13_000 } as const;
+  const { events, push } = createMachineEvents();
+  const machine = { ...aMachine({ vmId: "vm-1", silent: true }), events };
+  const bench = createAgentBench(t, { launch: async () => machine });
+  await bench.start(anAssignment());
+  push({ kind: "exited", exit, boot });
+  await bench.clock.advance(100);
+  assert.deepEqual(
+    bench.spans("guest.boot", "guest.kernel", "guest.init", "guest.ready").map(({ name, parent }) => [name, parent]),
+    [
+      ["guest.boot", "vm.start"],
+      ["guest.kernel", "guest.boot"],
+      ["guest.init", "guest.boot"],
+    ],
+  );
 });

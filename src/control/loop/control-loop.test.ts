@@ -68,7 +68,7 @@ describe("a control loop", () => {
   });
 
   test("in a large cluster, regularly checks the VMs that wait, and all others in portions", async () => {
-    const vm = { value: newIntent("vm", aCreateVm(), anImage()), modRevision: 1n };
+    const vm = { value: newIntent("vm", aCreateVm(), anImage()), modRevision: 1n, createRevision: 1n };
     const intents = new Map(Array.from({ length: 5000 }, (_, index) => [`vm-${index}`, vm]));
     const scopes: (ReadonlySet<string> | undefined)[] = [];
     const reconciler: Reconciler = {

@@ -416,7 +416,10 @@ function startControl(
     clock,
     telemetry,
     reconcilers: [
-      ...createReconcilers({ store, clock, telemetry, maximumVmsPerNode: config.node.maxVms, unheardSinceMs: cache.unheardSinceMs }, timekeeper),
+      ...createReconcilers(
+        { store, clock, telemetry, maximumVmsPerNode: config.node.maxVms, unheardSinceMs: cache.unheardSinceMs },
+        timekeeper,
+      ),
       ...others,
       createVmReleaseReconciler({ vms, clock, readMembers, logger: telemetry.logger }),
       createLifetimeReconciler({ admission, clock, timekeeper, logger: telemetry.logger }),

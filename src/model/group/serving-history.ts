@@ -83,7 +83,9 @@ export function observeMembers(known: ServingHistory, observation: Observation):
   const followed = present.slice(0, servingHistoryLimits.members);
   const presentIds = new Set(present.map(({ vm }) => vm.intent.id));
   const gone = known.members.filter(({ vmId }) => !presentIds.has(vmId));
-  const lostById = new Map(members.filter(({ vm }) => vm.status.state === "lost").map((one) => [one.vm.intent.id, one]));
+  const lostById = new Map(
+    members.filter(({ vm }) => vm.status.state === "lost").map((one) => [one.vm.intent.id, one]),
+  );
   // Nodes report with their own clocks, and nothing can have happened before what is already recorded.
   const earliestMs = Math.min(known.events[0]?.timeMs ?? 0, nowMs);
   const times = { earliestMs, nowMs, unwatchedSinceMs };

@@ -144,7 +144,8 @@ function toListed(
     foundNodeIds,
     time: timeToMessage(timeMs),
   });
-  if (expiry?.state === "kept") item.purgeTime = timeToMessage(endOfPeriod(view, periodInTrash(ownerId, expiry.timeMs)));
+  if (expiry?.state === "kept")
+    item.purgeTime = timeToMessage(endOfPeriod(view, periodInTrash(ownerId, expiry.timeMs)));
   else if (expiry !== undefined) item.purgeTime = expiryCodec.toWire(expiry);
   return { item, sets };
 }
