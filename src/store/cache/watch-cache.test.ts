@@ -28,7 +28,7 @@ test("a caller that waits for the revision of a write reads this write", async (
     assert.ok(view.revision >= revision);
     assert.equal(view.findVm(`vm-${index}`)?.intent.id, vm.value.id);
     assert.equal(view.findVm(vm.value.id)?.intent.name, `vm-${index}`);
-    assert.deepEqual(view.intents.get(vm.value.id), vm);
+    assert.deepEqual(view.intents.get(vm.value.id), { ...vm, createRevision: revision });
   }
   assert.equal(cache.snapshot().imageUsers("demo").size, 20);
 });
