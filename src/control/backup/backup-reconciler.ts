@@ -10,7 +10,7 @@ import { backupJobsOf, backupPolicyKind, lastTurnMs } from "#kinds/declared/back
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { BACKUP_JOBS } from "#kinds/backup-view.ts";
 import { hasEnded, kindOfJob, newest, nextSequence } from "#kinds/declared/backup/backup-records.ts";
-import type { Present } from "#model/cluster/measured-time.ts";
+import type { Present } from "#model/measured-time.ts";
 import { nextRunMs } from "#model/schedule.ts";
 import { intentAttributes } from "#model/telemetry/vm-attributes.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";

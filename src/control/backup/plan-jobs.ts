@@ -25,7 +25,7 @@ import { type BackupJobKind, hasEnded, kindOfJob, oldestFirst } from "#kinds/dec
 import type { KindView, ObjectOf } from "#kinds/kind.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
 import { planExpiry, type RetainedBackup } from "#model/backup/plan-retention.ts";
-import { leastAgeMs, type Present } from "#model/cluster/measured-time.ts";
+import { leastAgeMs, type Present } from "#model/measured-time.ts";
 import { lastRunMs } from "#model/schedule.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";

@@ -7,7 +7,7 @@
  * What has only a date, such as a backup, is judged by the wall clock together with all its jumps, which are saved too.
  */
 import type { Clock } from "#base/clock.ts";
-import { followClock, type MeasuredTime, type Period, type Present } from "#model/cluster/measured-time.ts";
+import { followClock, type MeasuredTime, type Period, type Present } from "#model/measured-time.ts";
 import { keyOfPeriod } from "#store/cache/measured-periods.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { measuredTimeKey } from "#store/kv/keys.ts";

@@ -26,7 +26,7 @@
  * - So does a set with a disk that a recovered store has forgotten, unless a user has purged it.
  */
 import { BlixardError } from "#base/errors.ts";
-import type { Period } from "#model/cluster/measured-time.ts";
+import type { Period } from "#model/measured-time.ts";
 
 /** Lists the states that can follow each state. */
 const TRANSITIONS = {

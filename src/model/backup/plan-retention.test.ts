@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import fc from "fast-check";
-import { type ClockJump, followClock } from "../cluster/measured-time.ts";
+import { type ClockJump, followClock } from "../measured-time.ts";
 import { planExpiry, type RetainedBackup, type Retention } from "./plan-retention.ts";
 
 const DAY_MS = 24 * 3_600_000;

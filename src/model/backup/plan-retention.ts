@@ -1,6 +1,6 @@
 /** Decides which backups of one VM stay. Pure. */
 import { isInFuture } from "#base/clock.ts";
-import { jumpsSince, type Present } from "../cluster/measured-time.ts";
+import { jumpsSince, type Present } from "../measured-time.ts";
 
 /** Each number counts periods that have a backup, so nothing expires while no backups are made. 0: none. */
 export interface Retention {

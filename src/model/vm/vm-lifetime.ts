@@ -1,6 +1,6 @@
 /** Decides when the cluster deletes a VM by itself. */
 import { formatDuration } from "#base/quantity.ts";
-import { leastAgeMs, type Period, type Present } from "../cluster/measured-time.ts";
+import { leastAgeMs, type Period, type Present } from "../measured-time.ts";
 import { invalid } from "../names.ts";
 import { vmHistoryLimits } from "./vm-history.ts";
 import { canExpire, isBeingDeleted } from "./vm-intent.ts";

@@ -4,7 +4,7 @@
  */
 import { hash } from "node:crypto";
 import { CLOCK_TOLERANCE_MS } from "#base/clock.ts";
-import type { Period } from "#model/cluster/measured-time.ts";
+import type { Period } from "#model/measured-time.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { lifetimeLeftMs } from "#model/vm/vm-lifetime.ts";
 import type { StoreView } from "./store-view.ts";

@@ -11,7 +11,7 @@ import type { Problem, Silence } from "#gen/api/blixard/v1/problem_pb.ts";
 import type { NodeKeys, User } from "#model/access/access.ts";
 import { type AuthorityState, noAuthorities, withoutPrivateKeys } from "#model/access/authority.ts";
 import type { ServerPart } from "#model/cluster/consensus.ts";
-import type { MeasuredTime } from "#model/cluster/measured-time.ts";
+import type { MeasuredTime } from "#model/measured-time.ts";
 import { isLive } from "#disks/rules/disk-set.ts";
 import { type ImageManifest, versionKey } from "#model/image/image.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";

@@ -18,7 +18,7 @@ import type { ReportedVmStatus } from "#wire/vm-status-codec.ts";
 import type { Cluster, LeaseHolder, NodePolicy } from "../records/codecs.ts";
 import type { NeighbourIndex } from "./neighbour-index.ts";
 import type { ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
-import type { MeasuredTime } from "#model/cluster/measured-time.ts";
+import type { MeasuredTime } from "#model/measured-time.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import type { SortedItems } from "./sorted-set.ts";
 import type { SpareImage } from "./spare-images.ts";

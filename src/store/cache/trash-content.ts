@@ -5,7 +5,14 @@ import { type TrashItem, TrashItemSchema } from "#gen/api/blixard/v1/trash_pb.ts
 import { dataOf, volumeKind, type VolumeObject } from "#kinds/declared/volume.ts";
 import { isGone } from "#model/cluster/node.ts";
 import { resourcesOfVm } from "#model/cluster/vm-resources.ts";
-import { type Cause, type DiskSet, isPurged, isRestorable, isRestorableFile, periodInTrash } from "#disks/rules/disk-set.ts";
+import {
+  type Cause,
+  type DiskSet,
+  isPurged,
+  isRestorable,
+  isRestorableFile,
+  periodInTrash,
+} from "#disks/rules/disk-set.ts";
 import { newestOperation } from "#model/vm/vm-assignments.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";

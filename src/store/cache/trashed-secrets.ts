@@ -8,7 +8,7 @@ import { secretKind, type StoredSecret } from "#kinds/declared/secret/secret.ts"
 import { hasValue } from "#model/secret/secret-value.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
 import { TRASH_MS } from "#disks/rules/disk-set.ts";
-import type { Period } from "#model/cluster/measured-time.ts";
+import type { Period } from "#model/measured-time.ts";
 import { listFirst } from "#model/names.ts";
 import { secretNamesOf } from "#model/secret/vm-secrets.ts";
 import type { VmIntent } from "#model/vm/vm.ts";

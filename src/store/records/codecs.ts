@@ -33,7 +33,7 @@ import {
   type ServingHistory,
 } from "#model/group/serving-history.ts";
 import { type Judgement, nodeVerdicts } from "#model/cluster/node-verdict.ts";
-import type { MeasuredTime } from "#model/cluster/measured-time.ts";
+import type { MeasuredTime } from "#model/measured-time.ts";
 import type { NodeRegistration } from "#model/cluster/node.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";
 import { withoutSecrets } from "#model/vm/vm-spec.ts";
