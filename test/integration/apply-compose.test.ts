@@ -7,6 +7,7 @@ import { createApplyScene } from "#test/support/apply-scene.ts";
 import { startProjects } from "#test/support/project-scene.ts";
 import { publishShell } from "#test/support/published-images.ts";
 import { startRegistryDouble } from "#test/support/registry-double.ts";
+import { waitFor } from "#test/support/wait-for.ts";
 
 const SHOP = `services:
   web:
@@ -106,4 +107,24 @@ test("a service that gets a volume does not run beside its former group", async 
   assert.deepEqual(scene.vmNames(), []);
   assert.match(await scene.succeed("apply", "-f", path, "--prune"), /^\+ vm shop-web$/m);
   assert.equal((await scene.run("group", "list", "-o", "json")).output.includes("shop-web"), false);
+});
+
+test("a diff asks the registry about all images at once, and about each only once", async (context) => {
+  const scene = await createApplyScene(context);
+  const tags = ["1", "2", "3"];
+  let asked: string[] | undefined;
+  await using registry = await startRegistryDouble({
+    async beforeAnswer(path) {
+      if (asked === undefined || !path.startsWith("/token")) return;
+      asked.push(path);
+      await waitFor("a login for each image", () => asked?.length === tags.length);
+    },
+  });
+  const images = await Promise.all(tags.map((tag) => publishShell(registry, tag)));
+  const services = images.map((image, index) => `s${index}: { image: "${image}" }`);
+  const path = await scene.write("shop/compose.yaml", `services: { ${services.join(", ")} }`);
+  await scene.succeed("apply", "-f", path);
+  asked = [];
+  await scene.succeed("diff", "-f", path);
+  assert.equal(asked.length, tags.length);
 });

@@ -24,9 +24,11 @@ export interface RegistryDouble extends AsyncDisposable {
 export interface RegistryDoubleOptions {
   /** Credentials for a token. Default: none are needed. */
   readonly login?: { readonly username: string; readonly password: string };
+  /** Each answer waits for this, as if the registry were far away. */
+  readonly beforeAnswer?: (path: string) => Promise<unknown>;
 }
 
-export async function startRegistryDouble({ login }: RegistryDoubleOptions = {}): Promise<RegistryDouble> {
+export async function startRegistryDouble({ login, beforeAnswer }: RegistryDoubleOptions = {}): Promise<RegistryDouble> {
   const blobs = new Map<string, { readonly content: Buffer; readonly mediaType: string }>();
   const tags = new Map<string, string>();
   const requests: string[] = [];
@@ -68,7 +70,10 @@ export async function startRegistryDouble({ login }: RegistryDoubleOptions = {})
     response.end(content.subarray(from));
   }
 
-  const server = createServer(handle).listen(0, "127.0.0.1");
+  const server = createServer((request, response) => {
+    if (beforeAnswer === undefined) handle(request, response);
+    else void beforeAnswer(request.url ?? "").then(() => handle(request, response));
+  }).listen(0, "127.0.0.1");
   await once(server, "listening");
   return {
     host: `127.0.0.1:${(server.address() as AddressInfo).port}`,

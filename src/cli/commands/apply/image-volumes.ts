@@ -13,10 +13,8 @@ import type { LoadedFiles } from "../../file/read-file.ts";
 import { isContainerImageName } from "../../registry/image-name.ts";
 import { readRegistryConfig } from "../../registry/pull-image.ts";
 import { openSavedImage } from "../../registry/saved-image.ts";
-import { listImages } from "./pin-sources.ts";
+import { CONCURRENT_IMAGES, listImages } from "./pin-sources.ts";
 import { inFile } from "./provide-images.ts";
-
-const CONCURRENT_IMAGES = 4;
 
 /** It comes after `pinSources`. @throws ConfigError; BlixardError with the place in the file */
 export async function addImageVolumes<Files extends LoadedFiles>(

@@ -3,11 +3,15 @@
  * old name. A file on the web would have to be downloaded for that, so only another address counts there.
  */
 import { type Image, ImageFileRole, ImageService, type ImageSource } from "#gen/api/blixard/v1/image_pb.ts";
+import { forEachConcurrently } from "#base/concurrency.ts";
 import { toBlixardError } from "#base/errors.ts";
 import { pagesOf } from "../../client/node-connection.ts";
 import type { CommandContext } from "../../context.ts";
 import type { LoadedFiles } from "../../file/read-file.ts";
 import { findSourceDigest } from "../image/image-source.ts";
+
+/** A question to a registry takes three round trips with its login, and every diff and apply asks for each image. */
+export const CONCURRENT_IMAGES = 8;
 
 /** Builds images first. It changes the declarations. @throws as `buildImages`; the signal's reason */
 export async function pinSources(context: CommandContext, files: LoadedFiles): Promise<void> {
@@ -18,13 +22,12 @@ export async function pinSources(context: CommandContext, files: LoadedFiles): P
     await (await import("./build-images.ts")).buildImages(context, files);
   }
   const lists = new Map<string, Promise<readonly Image[]>>();
-  for (const { declaration } of tables) {
-    const { content, name, project } = declaration;
-    if (content.case !== "image" || content.value.digest !== "") continue;
+  await forEachConcurrently(tables, CONCURRENT_IMAGES, async ({ declaration: { content, name, project } }) => {
+    if (content.case !== "image" || content.value.digest !== "") return;
     const images = await lists.getOrInsertComputed(project, () => listImages(context, project));
     const image = images.find((each) => each.name === name);
     if (image?.source !== undefined) content.value.digest = await readDigest(context, content.value, image);
-  }
+  });
 }
 
 /** The apply says why a project cannot be read, or creates it. */
