@@ -5,6 +5,7 @@
  */
 import { type BackupJob, BackupService, ListBackupJobsResponseSchema } from "#gen/api/blixard/v1/backup_pb.ts";
 import { VolumeService } from "#gen/api/blixard/v1/volume_pb.ts";
+import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError } from "#base/errors.ts";
 import { minuteText } from "#wire/common-codec.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
@@ -27,6 +28,9 @@ const fillOptions = {
   ...nodeOptions,
 };
 type FillOptions = OptionValues<typeof fillOptions>;
+
+/** Each preview lists the targets, and those at the same time share one listing. */
+const CONCURRENT_PREVIEWS = 16;
 
 interface Fill {
   readonly volume: string;
@@ -82,22 +86,22 @@ function requestOf(volume: string, backupId: string, { from = "", keepSecret, ta
 /** The newest backup comes last, so that its secrets stay. @throws BlixardError if a restore would be refused */
 async function planFills(context: CommandContext, named: readonly string[], options: FillOptions): Promise<Fill[]> {
   const backups = context.node.client(BackupService);
-  const fills: Fill[] = [];
-  const missing: BlixardError[] = [];
-  for (const volume of named.length > 0 ? new Set(named) : await listVolumes(context, options.from)) {
+  const volumes = named.length > 0 ? [...new Set(named)] : await listVolumes(context, options.from);
+  const answers: (Fill | BlixardError)[] = [];
+  await forEachConcurrently(volumes.entries(), CONCURRENT_PREVIEWS, async ([index, volume]) => {
     const request = { ...requestOf(volume, "", options), preview: true };
     try {
-      fills.push({
-        volume,
-        preview: await waitForAnswer(context, volume, (call) => backups.restoreBackup(request, call)),
-      });
+      const preview = await waitForAnswer(context, volume, (call) => backups.restoreBackup(request, call));
+      answers[index] = { volume, preview };
     } catch (error) {
       const failure = fromRpcError(error);
       // A cause says that a target could not be read, and that one may have the backup.
       if (named.length > 0 || failure.code !== "BACKUP_NOT_FOUND" || failure.cause !== undefined) throw error;
-      missing.push(failure);
+      answers[index] = failure;
     }
-  }
+  });
+  const fills = answers.filter((answer) => "preview" in answer);
+  const missing = answers.filter((answer) => answer instanceof BlixardError);
   if (fills.length === 0)
     throw missing[0] ?? new BlixardError("OBJECT_NOT_FOUND", "there is no volume to fill", { hint: "Name one." });
   await context.printer.warn(...missing.map(({ message }) => `${message}, so that volume stays as it is`));
