@@ -12,6 +12,7 @@ import type { TraceQuery, TraceScope } from "#model/telemetry/trace-search.ts";
 import { CHART_FILE, ChartFile, type SeriesPoint } from "./chart-file.ts";
 import { DamagedFileError, isDiskFull } from "./database.ts";
 import type { HistoryFolder } from "./history-folder.ts";
+import { createBlockReader } from "./traces/block-reader.ts";
 import { type Entry, entriesOf, mergeEntries, type SpanBatch } from "./traces/entry.ts";
 import { findHalves, type Search, searchTraces, summarizeTraces } from "./traces/find-traces.ts";
 import { collect, headsOf, readTrace } from "./traces/read-trace.ts";
@@ -151,8 +152,9 @@ export function openHistoryFiles(folder: HistoryFolder, limits: HistoryLimits, c
   }
 
   function copiedSpanIds(traceId: string): ReadonlySet<string> {
-    const heads = [...headsOf(traces().current(), traceId, (head) => head.traceId === traceId && head.isCopy)];
-    return new Set(collect(heads, Infinity).spans.map(({ bytes }) => spanIdOf(bytes)));
+    const reader = createBlockReader();
+    const heads = [...headsOf(traces().current(), reader, traceId, (head) => head.traceId === traceId && head.isCopy)];
+    return new Set(collect(reader, heads, Infinity).spans.map(({ bytes }) => spanIdOf(bytes)));
   }
 
   return {

@@ -9,6 +9,7 @@ import { aGuestSpan, type GuestSpanOptions, tracesRequest } from "#test/support/
 import { aVm, FAILED, newTraceId, openHistoryBench, SEALING_MS } from "#test/support/history-bench.ts";
 import { readSpans } from "#test/support/memory-history.ts";
 import { buildSpan } from "#test/support/spans.ts";
+import { DayFile } from "./traces/day-file.ts";
 import { answerLimits } from "./traces/read-trace.ts";
 import { encodeRequests } from "./write-queue.ts";
 
@@ -290,4 +291,19 @@ describe("a list of traces", () => {
     });
     await fc.assert(listsExactly, { numRuns: 80 });
   });
+});
+
+test("a list of many operations unpacks their block as often as a list of one", async (context) => {
+  const bench = openHistoryBench(context);
+  const attributes = { ...ofShop, "blixard.vm.id": web.vmId };
+  for (let index = 0; index < 50; index++)
+    bench.history.spans.keepSpan(buildSpan({ traceId: newTraceId(), name: "vm.start", attributes }), OF_CLUSTER);
+  await bench.pass(SEALING_MS);
+  const reads = (["openHeads", "readEntries"] as const).map((name) => context.mock.method(DayFile.prototype, name).mock);
+  async function readsOfList(limit: number): Promise<number[]> {
+    for (const each of reads) each.resetCalls();
+    assert.equal((await bench.list({ limit })).length, limit);
+    return reads.map((each) => each.callCount());
+  }
+  assert.deepEqual(await readsOfList(50), await readsOfList(1));
 });

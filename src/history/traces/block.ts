@@ -49,10 +49,16 @@ export function encodeHeads(entries: readonly Entry[]): Buffer {
 /**
  * Returns the heads by their places in the block.
  * @param traceId only the heads of this trace, and of those that it has caused
- * @throws if the bytes are damaged
  */
-export function decodeHeads(packed: Uint8Array, traceId?: string): Map<number, Head> {
-  const { json, rest: ids } = unpack<HeadColumns>(packed);
+export type HeadFinder = (traceId?: string) => Map<number, Head>;
+
+/** @throws if the bytes are damaged */
+export function decodeHeads(packed: Uint8Array): HeadFinder {
+  const { json, rest } = unpack<HeadColumns>(packed);
+  return (traceId) => findHeads(json, rest, traceId);
+}
+
+function findHeads(json: HeadColumns, ids: Buffer, traceId: string | undefined): Map<number, Head> {
   const heads = new Map<number, Head>();
   const wanted = traceId === undefined ? undefined : Buffer.from(traceId, "hex");
   let startUs = 0;

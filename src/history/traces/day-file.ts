@@ -16,7 +16,7 @@ import { PAIRING_WINDOW_MS } from "#model/telemetry/request-halves.ts";
 import { durationOf, type TraceQuery } from "#model/telemetry/trace-search.ts";
 import { Database } from "../database.ts";
 import type { HistoryFolder } from "../history-folder.ts";
-import { decodeHeads, decodeSpans, encodeHeads, encodeSpans } from "./block.ts";
+import { decodeHeads, decodeSpans, encodeHeads, encodeSpans, type HeadFinder } from "./block.ts";
 import { bytesOf, type Entry, type Head } from "./entry.ts";
 import type { PlannedBlock } from "./shelves.ts";
 
@@ -166,13 +166,12 @@ export class DayFile {
   }
 
   readHeads(id: number): Head[] {
-    return [...this.findHeads(id).values()];
+    return [...this.openHeads(id)().values()];
   }
 
-  /** @param traceId as for `decodeHeads` */
-  findHeads(id: number, traceId?: string): Map<number, Head> {
+  openHeads(id: number): HeadFinder {
     const [row] = this.database.all<{ heads: Uint8Array }>("SELECT heads FROM contents WHERE id = :id", { id });
-    return this.database.decode(() => decodeHeads(row?.heads ?? new Uint8Array(), traceId));
+    return this.database.decode(() => decodeHeads(row?.heads ?? new Uint8Array()));
   }
 
   readEntries({ id, holder }: BlockRow): Entry[] {

@@ -16,6 +16,7 @@ import {
   type TraceScope,
   type TraceSummary,
 } from "#model/telemetry/trace-search.ts";
+import { type BlockReader, createBlockReader, keepLast } from "./block-reader.ts";
 import type { DayFile } from "./day-file.ts";
 import { halfOf, type Head } from "./entry.ts";
 import { collect, type FoundHead, headsOf } from "./read-trace.ts";
@@ -29,8 +30,6 @@ export interface Search {
 
 type LocalTrace = Omit<FoundTraces, "isPartial">;
 
-type ReadHeads = (file: DayFile, id: number) => readonly Head[];
-
 interface Candidate {
   readonly file: DayFile;
   readonly id: number;
@@ -42,18 +41,18 @@ interface Candidate {
 
 /** A search has no time to read more of one file. */
 const MAXIMUM_BLOCKS = 2000;
-const CACHED_BLOCKS = 8;
 /** A shorter text is part of too many IDs to be meant as one. */
 const PART_OF_ID = /^[0-9a-f]{6,}$/;
 const WHOLE_ID = /^[0-9a-f]{32}$/;
 
 export function searchTraces(search: Search, query: TraceQuery): FoundTraces {
   const { files, isOutOfTime } = search;
+  const reader = createBlockReader();
   const text = query.text.toLowerCase();
   const listedOf = ({ traces, copies }: LocalTrace): TraceSummary[] =>
     joinSummaries(traces, copies).filter((trace) => isListed(query, trace));
   if (WHOLE_ID.test(text)) {
-    const trace = summarize(files, text, query);
+    const trace = summarize(files, reader, text, query);
     return together(listedOf(trace).length > 0 ? [trace] : [], false);
   }
 
@@ -66,7 +65,7 @@ export function searchTraces(search: Search, query: TraceQuery): FoundTraces {
   /** Blocks up to this rank may be missing. */
   const horizon = Math.max(...ofFiles.map((blocks) => blocks[MAXIMUM_BLOCKS - 1]?.rank ?? -Infinity));
   const queue: Candidate[] = ofFiles.flat().sort((one, other) => one.rank - other.rank);
-  const rankedHeads = createHeadCache((file, id) =>
+  const rankedHeads = keepLast((file, { id }: Candidate) =>
     file
       .readHeads(id)
       .filter((head) => mayBeListed(query, head) && hasText(head))
@@ -84,7 +83,7 @@ export function searchTraces(search: Search, query: TraceQuery): FoundTraces {
 
   for (let best = queue.pop(); best !== undefined && best.rank > lowestRank(); best = queue.pop()) {
     if (isOutOfTime()) return result(true);
-    const heads = rankedHeads(best.file, best.id);
+    const heads = rankedHeads(best.file, best);
     const head = heads[best.taken];
     const isBest = head !== undefined && rankOf(query.order, head) >= (queue.at(-1)?.rank ?? -Infinity);
     const taken = best.taken + Number(isBest);
@@ -92,7 +91,7 @@ export function searchTraces(search: Search, query: TraceQuery): FoundTraces {
     if (next !== undefined) insertByRank(queue, { ...best, taken, rank: rankOf(query.order, next) });
     if (!isBest || seen.has(head.traceId)) continue;
     seen.add(head.traceId);
-    const trace = summarize(files, head.traceId, query);
+    const trace = summarize(files, reader, head.traceId, query);
     const ranks = listedOf(trace).map((listed) => rankOf(query.order, listed));
     if (ranks.length > 0) insertByRank(found, { rank: Math.max(...ranks), trace });
   }
@@ -100,10 +99,11 @@ export function searchTraces(search: Search, query: TraceQuery): FoundTraces {
 }
 
 export function summarizeTraces(search: Search, traceIds: readonly string[], scope: TraceScope): FoundTraces {
+  const reader = createBlockReader();
   const traces: LocalTrace[] = [];
   for (const traceId of traceIds) {
     if (search.isOutOfTime()) break;
-    traces.push(summarize(search.files, traceId, scope));
+    traces.push(summarize(search.files, reader, traceId, scope));
   }
   return together(traces, traces.length < traceIds.length);
 }
@@ -148,11 +148,11 @@ function mayBeListed(query: TraceQuery, head: Head): boolean {
 }
 
 /** Returns all that this node has of one trace. */
-function summarize(files: readonly DayFile[], traceId: string, scope: TraceScope): LocalTrace {
-  const all = [...headsOf(files, traceId, (head) => head.traceId === traceId)];
+function summarize(files: readonly DayFile[], reader: BlockReader, traceId: string, scope: TraceScope): LocalTrace {
+  const all = [...headsOf(files, reader, traceId, (head) => head.traceId === traceId)];
   const heads = all.map(({ head }) => head).filter((head) => isInScope(scope, head));
   const hasNodes = heads.some(({ isOfApplication }) => !isOfApplication);
-  const commands = hasNodes ? nameCommands(all.filter(({ head }) => !head.isOfApplication)) : undefined;
+  const commands = hasNodes ? nameCommands(reader, all.filter(({ head }) => !head.isOfApplication)) : undefined;
   const summaries = (ofCopies: boolean): TraceSummary[] =>
     joinSummaries(
       heads
@@ -178,8 +178,8 @@ const projectKeys = new Set(["blixard.project.name"] as const);
  * Returns for each project the name of the command, or else of the call, from which its first span comes. That span says
  * little: `blixard vm create` begins with a list of images, and the call of `blixard apply` belongs to no project.
  */
-function nameCommands(heads: readonly FoundHead[]): ReadonlyMap<string, string> {
-  const spans = collect(heads, 1).spans.map(({ origin, bytes }) => {
+function nameCommands(reader: BlockReader, heads: readonly FoundHead[]): ReadonlyMap<string, string> {
+  const spans = collect(reader, heads, 1).spans.map(({ origin, bytes }) => {
     const at = readerAt(bytes);
     const named = origin.service === CLIENT_SERVICE_NAME ? {} : readTexts(at, spanFields.attributes, projectKeys);
     return { ...readSpanFacts(at), project: named["blixard.project.name"] ?? "" };
@@ -209,13 +209,4 @@ function together(parts: readonly LocalTrace[], isPartial: boolean): FoundTraces
 /** @param items the lowest rank comes first */
 function insertByRank<T extends { readonly rank: number }>(items: T[], item: T): void {
   items.splice(items.findLastIndex(({ rank }) => rank <= item.rank) + 1, 0, item);
-}
-
-function createHeadCache(read: ReadHeads): ReadHeads {
-  const cached = new Map<string, readonly Head[]>();
-  return (file, id) => {
-    const heads = cached.getOrInsertComputed(`${file.database.name} ${id}`, () => read(file, id));
-    for (const key of cached.keys()) if (cached.size > CACHED_BLOCKS) cached.delete(key);
-    return heads;
-  };
 }

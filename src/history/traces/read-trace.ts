@@ -2,8 +2,9 @@
 import type { RequestHalf } from "#model/telemetry/request-halves.ts";
 import type { TraceChoice } from "#model/telemetry/trace-history.ts";
 import { isInProjects } from "#model/telemetry/trace-search.ts";
+import { type BlockReader, createBlockReader } from "./block-reader.ts";
 import type { BlockRow, DayFile } from "./day-file.ts";
-import { type Entry, halfOf, type Head, type SpanOrigin } from "./entry.ts";
+import { halfOf, type Head, type SpanOrigin } from "./entry.ts";
 import { readerAt, readSpanFacts } from "./span-facts.ts";
 
 export interface EncodedTrace {
@@ -28,13 +29,14 @@ const BLOCKS_PER_HOLDER = 400;
 /** Yields the heads of this trace, and of those that it has caused, for which `isWanted` holds. */
 export function* headsOf(
   files: readonly DayFile[],
+  reader: BlockReader,
   traceId: string,
   isWanted: (head: Head) => boolean,
 ): Generator<FoundHead> {
   const blocks = files.flatMap((file) => file.blocksOf(traceId).map((row) => ({ file, row })));
   for (const ofHolder of Map.groupBy(blocks, ({ row }) => row.holder).values()) {
     for (const { file, row } of ofHolder.slice(0, BLOCKS_PER_HOLDER)) {
-      for (const [index, head] of file.findHeads(row.id, traceId)) if (isWanted(head)) yield { file, row, head, index };
+      for (const [index, head] of reader.openHeads(file, row)(traceId)) if (isWanted(head)) yield { file, row, head, index };
     }
   }
 }
@@ -42,20 +44,21 @@ export function* headsOf(
 export function readTrace(files: readonly DayFile[], traceId: string, choice: TraceChoice): EncodedTrace {
   const isVisible = ({ isCopy, isOfApplication, project }: Head): boolean =>
     (choice.withCopies || !isCopy) && (!isOfApplication || isInProjects(choice.guests, project));
+  const reader = createBlockReader();
   const own: FoundHead[] = [];
   const caused = new Map<string, Head>();
-  for (const found of headsOf(files, traceId, isVisible)) {
+  for (const found of headsOf(files, reader, traceId, isVisible)) {
     if (found.head.traceId === traceId) own.push(found);
     else if (caused.size < answerLimits.linkedTraces) caused.set(found.head.traceId, found.head);
   }
   const ofCaused = [...caused].flatMap(([id, { vmId }]) => [
-    ...headsOf(files, id, (head) => head.traceId === id && head.vmId === vmId && isVisible(head)),
+    ...headsOf(files, reader, id, (head) => head.traceId === id && head.vmId === vmId && isVisible(head)),
   ]);
   const ofApplications = [...own, ...ofCaused].filter(({ head }) => head.isOfApplication);
   const ofVms = [...Map.groupBy(ofApplications, ({ head }) => head.vmId).values()];
   // Those who have joined a trace get the room that the others have left.
   const ofNodes = own.filter(({ head }) => !head.isOfApplication);
-  const parts = [collect(ofNodes, 1), ...ofVms.map((ofVm) => collect(ofVm, 1 / ofVms.length))];
+  const parts = [collect(reader, ofNodes, 1), ...ofVms.map((ofVm) => collect(reader, ofVm, 1 / ofVms.length))];
   return {
     spans: parts.flatMap(({ spans }) => spans),
     droppedSpans: parts.reduce((sum, part) => sum + part.droppedSpans, 0),
@@ -64,20 +67,18 @@ export function readTrace(files: readonly DayFile[], traceId: string, choice: Tr
 }
 
 /** A span that the node has twice, such as one with its copy, is returned once. @param share of the answer */
-export function collect(heads: readonly FoundHead[], share: number): Omit<EncodedTrace, "halves"> {
+export function collect(reader: BlockReader, heads: readonly FoundHead[], share: number): Omit<EncodedTrace, "halves"> {
   const room = { spans: answerLimits.spans * share, bytes: answerLimits.bytes * share };
   const isFull = (): boolean => room.spans <= 0 || room.bytes <= 0;
   const spans: EncodedTrace["spans"][number][] = [];
   const seen = new Set<string>();
   let droppedSpans = 0;
-  let block: { readonly row: BlockRow; readonly entries: readonly Entry[] } | undefined;
   for (const { file, row, head, index } of heads) {
     if (isFull()) {
       if (!head.isCopy) droppedSpans += head.spans;
       continue;
     }
-    if (block?.row !== row) block = { row, entries: file.readEntries(row) };
-    for (const { origin, bytes } of block.entries[index]?.spans ?? []) {
+    for (const { origin, bytes } of reader.readEntries(file, row)[index]?.spans ?? []) {
       const key = head.traceId + readSpanFacts(readerAt(bytes)).spanId + origin.service;
       if (seen.has(key)) continue;
       seen.add(key);
