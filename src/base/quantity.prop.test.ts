@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { approximateSize, formatDuration, formatSize, parseDuration, parseSize } from "./quantity.ts";
+import { approximateSize, formatCount, formatDuration, formatSize, parseDuration, parseSize } from "./quantity.ts";
 
 test("a duration needs a unit", () => {
   assert.equal(parseDuration("1m30s"), 90_000);
@@ -78,4 +78,8 @@ test("a formatted size has at most nine characters and is nearly exact", () => {
       assert.ok(Math.abs(near - bytes) <= bytes * 0.01, shown);
     }),
   );
+});
+
+test("a count is written as in English", () => {
+  fc.assert(fc.property(fc.maxSafeInteger(), (count) => assert.equal(formatCount(count), count.toLocaleString("en"))));
 });

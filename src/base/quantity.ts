@@ -104,3 +104,8 @@ export function approximateSize(bytes: number | bigint): string {
   const digits = unit === 0 || amount >= 100 ? 0 : amount >= 10 ? 1 : 2;
   return `${Number(amount.toFixed(digits))} ${BINARY_UNITS[unit] ?? "B"}`;
 }
+
+/** `100,000`. The first `toLocaleString` of a process takes 25 ms, which is a tenth of a short command. */
+export function formatCount(count: number): string {
+  return String(count).replaceAll(/\B(?=(\d{3})+$)/g, ",");
+}

@@ -1,12 +1,13 @@
 /** Numbers of things, for humans. */
+import { formatCount } from "#base/quantity.ts";
 
 /** `1 VM`, `100,000 VMs` */
 export function countText(count: number, one: string, many = `${one}s`): string {
-  return `${count.toLocaleString("en")} ${count === 1 ? one : many}`;
+  return `${formatCount(count)} ${count === 1 ? one : many}`;
 }
 
 /** `a, b, c and 2 more` */
 export function someNames(names: readonly string[], shown: number): string {
-  const others = names.length > shown ? ` and ${(names.length - shown).toLocaleString("en")} more` : "";
+  const others = names.length > shown ? ` and ${formatCount(names.length - shown)} more` : "";
   return `${names.slice(0, shown).join(", ")}${others}`;
 }

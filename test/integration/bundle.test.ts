@@ -38,6 +38,13 @@ describe("the bundle", () => {
     assert.deepEqual(containing(loaded, "@connectrpc/connect-node/"), []);
   });
 
+  test("loads all commands without the data of locales, which would add a tenth to each", () => {
+    const refuse = "Intl = Number.prototype.toLocaleString = String.prototype.localeCompare = undefined";
+    const args = ["--import", `data:text/javascript,${refuse}`, join(distDir, "main.js"), "--help"];
+    const { status, stderr } = spawnSync(process.execPath, args, { encoding: "utf8" });
+    assert.equal(status, 0, stderr);
+  });
+
   test("loads a server's parts with the daemon, so an agent can become a server after an upgrade has replaced its files", () => {
     const daemon = files.find(({ sources }) => containing(sources, "src/daemon/run-node.ts").length > 0);
     assert.notDeepEqual(

@@ -6,7 +6,7 @@
  * image store, encrypted with a key that follows from these checksums. So releases, going back and `diff` need nothing
  * of their own. The price is that a changed mount is sent whole.
  */
-import { formatSize } from "#base/quantity.ts";
+import { formatCount, formatSize } from "#base/quantity.ts";
 import { describe, hasControlCharacter, invalid } from "../names.ts";
 import { splitTarget } from "../program-names.ts";
 import { costOfEntries, ENTRY_KINDS, type MountedEntry, parentOf, shortenListings } from "./file-listing.ts";
@@ -49,7 +49,7 @@ const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
 const CHECKSUM = /^[0-9a-f]{8,64}$/;
 const DIGEST = /^sha256:[0-9a-f]{64}$/;
 
-export const TOO_MUCH_HINT = `A VM may mount ${formatSize(MAXIMUM_MOUNTED_BYTES)} in ${MAXIMUM_MOUNTED_FILES.toLocaleString("en")} files. Put more into the image, or on a volume.`;
+export const TOO_MUCH_HINT = `A VM may mount ${formatSize(MAXIMUM_MOUNTED_BYTES)} in ${formatCount(MAXIMUM_MOUNTED_FILES)} files. Put more into the image, or on a volume.`;
 
 const compare = (left: string, right: string): number => (left < right ? -1 : 1);
 
