@@ -299,7 +299,9 @@ test("a list of many operations unpacks their block as often as a list of one", 
   for (let index = 0; index < 50; index++)
     bench.history.spans.keepSpan(buildSpan({ traceId: newTraceId(), name: "vm.start", attributes }), OF_CLUSTER);
   await bench.pass(SEALING_MS);
-  const reads = (["openHeads", "readEntries"] as const).map((name) => context.mock.method(DayFile.prototype, name).mock);
+  const reads = (["openHeads", "readEntries"] as const).map(
+    (name) => context.mock.method(DayFile.prototype, name).mock,
+  );
   async function readsOfList(limit: number): Promise<number[]> {
     for (const each of reads) each.resetCalls();
     assert.equal((await bench.list({ limit })).length, limit);

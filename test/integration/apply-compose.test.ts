@@ -112,19 +112,19 @@ test("a service that gets a volume does not run beside its former group", async 
 test("a diff asks the registry about all images at once, and about each only once", async (context) => {
   const scene = await createApplyScene(context);
   const tags = ["1", "2", "3"];
-  let asked: string[] | undefined;
+  const logins = { areHeld: false, count: 0 };
   await using registry = await startRegistryDouble({
     async beforeAnswer(path) {
-      if (asked === undefined || !path.startsWith("/token")) return;
-      asked.push(path);
-      await waitFor("a login for each image", () => asked?.length === tags.length);
+      if (!logins.areHeld || !path.startsWith("/token")) return;
+      logins.count++;
+      await waitFor("a login for each image", () => logins.count >= tags.length);
     },
   });
   const images = await Promise.all(tags.map((tag) => publishShell(registry, tag)));
   const services = images.map((image, index) => `s${index}: { image: "${image}" }`);
   const path = await scene.write("shop/compose.yaml", `services: { ${services.join(", ")} }`);
   await scene.succeed("apply", "-f", path);
-  asked = [];
+  logins.areHeld = true;
   await scene.succeed("diff", "-f", path);
-  assert.equal(asked.length, tags.length);
+  assert.equal(logins.count, tags.length);
 });

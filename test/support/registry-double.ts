@@ -28,7 +28,10 @@ export interface RegistryDoubleOptions {
   readonly beforeAnswer?: (path: string) => Promise<unknown>;
 }
 
-export async function startRegistryDouble({ login, beforeAnswer }: RegistryDoubleOptions = {}): Promise<RegistryDouble> {
+export async function startRegistryDouble({
+  login,
+  beforeAnswer,
+}: RegistryDoubleOptions = {}): Promise<RegistryDouble> {
   const blobs = new Map<string, { readonly content: Buffer; readonly mediaType: string }>();
   const tags = new Map<string, string>();
   const requests: string[] = [];

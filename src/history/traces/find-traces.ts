@@ -152,7 +152,12 @@ function summarize(files: readonly DayFile[], reader: BlockReader, traceId: stri
   const all = [...headsOf(files, reader, traceId, (head) => head.traceId === traceId)];
   const heads = all.map(({ head }) => head).filter((head) => isInScope(scope, head));
   const hasNodes = heads.some(({ isOfApplication }) => !isOfApplication);
-  const commands = hasNodes ? nameCommands(reader, all.filter(({ head }) => !head.isOfApplication)) : undefined;
+  const commands = hasNodes
+    ? nameCommands(
+        reader,
+        all.filter(({ head }) => !head.isOfApplication),
+      )
+    : undefined;
   const summaries = (ofCopies: boolean): TraceSummary[] =>
     joinSummaries(
       heads

@@ -36,7 +36,8 @@ export function* headsOf(
   const blocks = files.flatMap((file) => file.blocksOf(traceId).map((row) => ({ file, row })));
   for (const ofHolder of Map.groupBy(blocks, ({ row }) => row.holder).values()) {
     for (const { file, row } of ofHolder.slice(0, BLOCKS_PER_HOLDER)) {
-      for (const [index, head] of reader.openHeads(file, row)(traceId)) if (isWanted(head)) yield { file, row, head, index };
+      for (const [index, head] of reader.openHeads(file, row)(traceId))
+        if (isWanted(head)) yield { file, row, head, index };
     }
   }
 }
