@@ -13,6 +13,7 @@ export const BENCHMARKS: Readonly<Record<string, () => Promise<BenchmarkRow[]>>>
   "vm-list": async () => (await import("./vm-list.ts")).benchVmList(),
   apply: async () => (await import("./apply.ts")).benchApply(),
   "apply-scale": async () => (await import("./apply-scale.ts")).benchApplyScale(),
+  commands: async () => (await import("./commands.ts")).benchCommands(),
   "daemon-memory": async () => (await import("./daemon-memory.ts")).benchDaemonMemory(),
   "node-memory": async () => (await import("./node-memory.ts")).benchNodeMemory(),
   suspend: async () => (await import("./suspend.ts")).benchSuspend(),

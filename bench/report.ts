@@ -63,7 +63,7 @@ function describeBudget({ budget }: BenchmarkRow): string {
   return budget.kind === "memory" ? `budget ${limit}, ceiling ${Number(round(budget.ceiling))}` : `budget ${limit}`;
 }
 
-function alignColumns(table: readonly (readonly string[])[]): string[] {
+export function alignColumns(table: readonly (readonly string[])[]): string[] {
   const widthOf = (column: number): number => Math.max(...table.map((cells) => cells[column]?.length ?? 0));
   return table.map((cells) =>
     cells

@@ -7,6 +7,7 @@ export type Need =
   | "buildah"
   | "compiler"
   | "disk-tools"
+  | "docker-compose"
   | "etcd-versions"
   | "go"
   | "hardened-host"

@@ -38,6 +38,7 @@ const PROVIDERS: Readonly<Record<Need, Provider>> = {
   systemd: fromDebian("systemd"),
   "etcd-versions": provideEtcdVersions,
   go: provideGo,
+  "docker-compose": () => fromConda("docker-compose", "docker-compose"),
   ntfy: () => fromConda("ntfy", "ntfy"),
   "s3-servers": () => fromConda("s3-servers", "seaweedfs", "rclone"),
   collector: fromGo("collector"),
