@@ -29,7 +29,7 @@ export function createReconcilers(
     createPlacementReconciler(shared),
     createAssignmentReconciler(shared, expiry),
     createDrainReconciler({ ...shared, nodes, expiry }),
-    createDiskCopyReconciler(shared),
+    createDiskCopyReconciler(shared, expiry),
     createVolumeReconciler(shared, expiry),
     createSecretReconciler(store, clock, expiry),
     createImageReconciler(store, clock),

@@ -18,12 +18,10 @@ test("a VM without its second copy is no longer reported when it is deleted", as
   const intent = intentOf("vm-1", 1);
   await scene.put(vmKey("vm-1"), vmIntentCodec.encode({ ...intent, spec: { ...intent.spec, diskCopies: 2 } }));
   const cache = await scene.openCache();
-  const reconciler = createDiskCopyReconciler({
-    placements: createPlacementRepository(store),
-    clock,
-    telemetry,
-    maximumVmsPerNode: 10,
-  });
+  const reconciler = createDiskCopyReconciler(
+    { placements: createPlacementRepository(store), clock, telemetry, maximumVmsPerNode: 10 },
+    ({ durationMs }) => durationMs,
+  );
   const view = () => cache.snapshot();
   const reported = async (): Promise<unknown[]> => {
     await reconciler.reconcile({ term, view, vmIds: undefined, nodesChanged: true, turns: createTurns(clock) });

@@ -8,6 +8,7 @@ import { completeDiskCopy } from "../rules/disk-copy.ts";
 import { olderDisksOf } from "../rules/vm-disk-sets.ts";
 import { recordsOf, toPlacementWrite } from "#store/writes/placement-write.ts";
 import { createDiskCopyPlanner, needsNextCopy, wantsDiskCopy } from "./plan-disk-copies.ts";
+import type { Expiry } from "#control/loop/expiry.ts";
 import {
   joinOutcomes,
   outcomeOfBatch,
@@ -21,7 +22,7 @@ import { isSingleMachine } from "#kinds/declared/volume.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { isCopyOptional } from "../volumes/optional-copy.ts";
 
-export function createDiskCopyReconciler(options: ReconcilerOptions): Reconciler {
+export function createDiskCopyReconciler(options: ReconcilerOptions, expiry: Expiry): Reconciler {
   const { placements, clock, telemetry, maximumVmsPerNode } = options;
   const missing = createVmGauge(
     (attributes) => telemetry.metrics.bind(vmDiskCopyMissing, attributes),
@@ -48,7 +49,7 @@ export function createDiskCopyReconciler(options: ReconcilerOptions): Reconciler
     async reconcile(pass) {
       const { term, view, vmIds } = pass;
       for (const gauge of gauges) gauge.forgetDeleted(view());
-      const plan = createDiskCopyPlanner(maximumVmsPerNode);
+      const plan = createDiskCopyPlanner(maximumVmsPerNode, expiry);
       const plans = await planEach(pass, vmIds ?? [...view().intents.keys()], (vmId) => {
         for (const gauge of gauges) gauge.follow(view(), vmId);
         const vm = view().vm(vmId);

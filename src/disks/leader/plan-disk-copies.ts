@@ -18,6 +18,7 @@ import type { PlacementRefusal, VmDiskCopy, VmPlacement } from "#model/vm/vm-pla
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import type { Expiry } from "#control/loop/expiry.ts";
 import { pendingOf, placementSnapshot } from "#control/scheduler/placement-snapshot.ts";
 import { damageOf } from "#control/scheduler/plan-moves.ts";
 import { createPlacementPlanner, type PlacementPlanner } from "#control/scheduler/plan-placements.ts";
@@ -44,8 +45,10 @@ const MAXIMUM_PREFERRED_NODES = 16;
 /** After more failed copies in a row, the node with older disks is not preferred. */
 const TOLERATED_FAILURES = 1;
 const PATIENCE_MS = 5_000;
+/** A drain waits this long for the only node that can take a copy. That is enough for a reboot. */
+const NEXT_COPY_NODE_TIMEOUT_MS = 300_000;
 
-export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanner {
+export function createDiskCopyPlanner(maximumVmsPerNode: number, expiry: Expiry): DiskCopyPlanner {
   /** Only the same release certainly keeps copies in the same way. */
   const planners = new Map<string, PlacementPlanner>();
 
@@ -107,10 +110,7 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
     const to = view.node(decision.nodeId ?? "");
     if (to === undefined) {
       if (current === undefined) return refuse(placement, decision.refusals, timeMs);
-      // A failure of the next copy's node must not cost the complete copy.
-      const tried = view.node(placement.nextDiskCopy?.toNodeId ?? "");
-      if (tried !== undefined && !tried.removed && !tried.cordoned && (!isAnswering(tried) || hasStopped(tried)))
-        return undefined;
+      if (awaitsNextNode(view, placement, expiry)) return undefined;
       const reason = `${current.toNodeId} was drained, and no other node is suitable`;
       return { kind: "ended", placement: endDiskCopy(placement, { reason, timeMs }) };
     }
@@ -119,6 +119,15 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
     const route = { fromNodeId: from.id, toNodeId: to.id, toAddress: to.apiAddress ?? "" };
     return { kind: "begun", placement: beginDiskCopy(placement, route, timeMs) };
   };
+}
+
+/** A short absence of the next copy's node must not cost the complete copy. A long one must not hold the drain up. */
+function awaitsNextNode(view: StoreView, { vmId, nextDiskCopy }: VmPlacement, expiry: Expiry): boolean {
+  const node = view.node(nextDiskCopy?.toNodeId ?? "");
+  if (nextDiskCopy === undefined || node === undefined || node.removed || node.cordoned) return false;
+  if (isAnswering(node) && !hasStopped(node)) return false;
+  const subject = `the node of the next copy of VM ${vmId}`;
+  return expiry({ subject, startTimeMs: nextDiskCopy.timeMs, durationMs: NEXT_COPY_NODE_TIMEOUT_MS }) > 0;
 }
 
 /**

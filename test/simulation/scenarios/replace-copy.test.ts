@@ -122,6 +122,32 @@ for (const [name, change] of Object.entries(CHANGES)) {
   });
 }
 
+for (const [drained, name] of [
+  ["second", "a drain of the copy's node"],
+  ["first", "a drain of the VM's node"],
+] as const) {
+  scenario(`${name} ends with a warning if the only node for the next copy stays away`, async (scene) => {
+    const { first, second } = await scene.createCopiedVm();
+    const places = { first, second, third: scene.otherThan(first, second) };
+    const node = places[drained].id;
+    await CHANGES[name](scene, places);
+    await untilHalfFilled(scene);
+    places.third.powerOff();
+    await scene.pass(4 * 60_000);
+    await scene.expectVm("db", { diskCopy: { state: "complete", nodeId: node } });
+
+    await scene.pass(2 * 60_000);
+    const { obstacles = [], warnings = [] } = (await scene.nodes.getDrain({ node })).switchOff ?? {};
+    assert.doesNotMatch(obstacles.map(({ message }) => message).join(), /copy/);
+    assert.match(warnings.join(), /db has no second copy of its disks/);
+    assert.ok((await scene.vm("db")).olderDisks.some(({ nodeId }) => nodeId === node));
+
+    places.third.start();
+    await scene.pass(60_000);
+    await scene.expectVm("db", { state: "running", diskCopy: { state: "complete", nodeId: places.third.id } });
+  });
+}
+
 describe("the copy on a drained node", () => {
   const drain = CHANGES["a drain of the copy's node"];
 
