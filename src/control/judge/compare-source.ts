@@ -52,6 +52,8 @@ const LEAST_TIMED_REQUESTS = 10;
 
 /** Requests hang if a new member has many more of them waiting than an old one ever had, in several rounds in a row. */
 const HANGING = { least: 4, factor: 4, rounds: 3, leastShareOfRound: 0.1 };
+/** A request that has ended sooner is not part of a backlog from an earlier round. */
+const BACKLOG_MS = 5000;
 
 /** With so many requests of each version, the rule finds one that fails a fifth of them. */
 export const ENOUGH_REQUESTS = 100;
@@ -64,7 +66,12 @@ const PREDECESSOR = { weight: 10, addedFailures: 2, addedRequests: 4 };
 
 /** @param ofOld undefined if the old version has no members. Its totals then stand in */
 export function compareRound(before: SourceEvidence, ofNew: Side, ofOld: Side | undefined): SourceEvidence {
-  if (ofOld !== undefined) return compareSides(before, ofNew, ofOld, sumCounts([before.oldTotal, ofOld]));
+  const newTotal = sumCounts([before.newTotal, ofNew]);
+  if (ofOld !== undefined) {
+    const { comparable, backlog } = splitBacklog(before.backlog, ofNew, ofOld);
+    const oldTotal = sumCounts([before.oldTotal, ofOld]);
+    return compareSides({ ...before, backlog }, comparable, ofOld, { newTotal, oldTotal });
+  }
   const oldTotal = sumCounts([before.oldTotal]);
   const factor = oldTotal.requests === 0 ? 0 : (PREDECESSOR.weight * ofNew.requests) / oldTotal.requests;
   const requests = factor * oldTotal.requests;
@@ -76,22 +83,49 @@ export function compareRound(before: SourceEvidence, ofNew: Side, ofOld: Side | 
     durationSumMs: factor * oldTotal.durationSumMs,
     waiting: [0],
   };
-  return compareSides(before, ofNew, standIn, oldTotal);
+  return compareSides(before, ofNew, standIn, { newTotal, oldTotal });
+}
+
+/**
+ * What new members get while no old one serves has no counterpart. In an outage of their database, they would have many
+ * more waiting requests than an old member that returns, and then its first timeouts would come minutes after theirs.
+ * So those requests are not weighed, neither while they wait nor when they end.
+ */
+function splitBacklog(before: number, ofNew: Side, ofOld: Side): { comparable: Side; backlog: number } {
+  if (ofNew.waiting.length === 0) return { comparable: ofNew, backlog: before };
+  const waiting = sumOf(ofNew.waiting);
+  if (ofOld.waiting.length === 0) return { comparable: { ...sumCounts([]), waiting: [] }, backlog: waiting };
+  const { requests, failures, durations } = ofNew;
+  const long = slowShare(ofNew, BACKLOG_MS).bad;
+  // The failures of a cold member have no duration.
+  const mayBeOld = long + Math.min(failures, requests - sumOf(durations));
+  const ended = Math.min(before, mayBeOld);
+  const backlog = Math.min(before - ended, waiting);
+  const without = (count: number, part: number, all: number): number => (part === 0 ? count : count * (1 - part / all));
+  const comparable = {
+    ...ofNew,
+    requests: requests - ended,
+    failures: Math.max(0, failures - ended),
+    durations: durations.map((count, bucket) =>
+      bucket > bucketOfDuration(BACKLOG_MS) ? without(count, ended, mayBeOld) : count,
+    ),
+    waiting: ofNew.waiting.map((count) => Math.round(without(count, backlog, waiting))),
+  };
+  return { comparable, backlog };
 }
 
 function compareSides(
   before: SourceEvidence,
   ofNew: Side,
   ofOld: Side,
-  oldTotal: ReturnType<typeof sumCounts>,
+  totals: Record<"newTotal" | "oldTotal", ReturnType<typeof sumCounts>>,
 ): SourceEvidence {
   const [newOpen, oldOpen] = [sumCounts([before.newOpen, ofNew]), sumCounts([before.oldOpen, ofOld])];
   const { $typeName: _, ...known } = before;
   const next = create(SourceEvidenceSchema, {
     ...known,
     ...compareWaiting(before, ofNew, ofOld),
-    newTotal: sumCounts([before.newTotal, ofNew]),
-    oldTotal,
+    ...totals,
     newOpen,
     oldOpen,
   });

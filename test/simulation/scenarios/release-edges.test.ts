@@ -89,19 +89,21 @@ scenario("requests that hang count against a version only while an old member ge
   await web.release("good");
   await web.untilServing(2, 1);
   await scene.pass(30_000);
-  async function waitForDatabase(): Promise<void> {
+  async function waitForDatabase(requests: number): Promise<void> {
     for (let second = 0; second < 60; second += 5) {
       for (const { intent } of web.members(2))
-        web.leader.daemon?.memberCounts.counterOf(intent.id, "edge").setWaiting(500);
+        web.leader.daemon?.memberCounts.counterOf(intent.id, "edge").setWaiting(requests);
       await scene.pass(5000);
     }
   }
   // One lost machine can take both the database and the last old member.
   const recover = web.ail(1);
-  await waitForDatabase();
+  await waitForDatabase(500);
   assert.equal(web.newest?.state, ReleaseState.CANARY, String(web.newest?.message));
   recover();
-  await waitForDatabase();
+  await waitForDatabase(500);
+  assert.equal(web.newest?.state, ReleaseState.CANARY, String(web.newest?.message));
+  await waitForDatabase(1000);
   await web.expectFailure("slower", /^version 2 left 500 requests without an answer/);
 });
 
