@@ -65,6 +65,20 @@ test("the failures of a guest's programs count only once it is ready", () => {
     [notice, notice, notice].reduce((observed, event) => machineReported(observed, event, now), before);
   const booting = machineLaunched(launchBegan(newObservation(0), anAssignment(), false, 0), machine, 120_000, now);
   const ready = guestBecameReady(failThrice(booting), "guest", now);
-  assert.equal(machineReported(ready, notice, now).machine?.programFault, undefined);
-  assert.match(failThrice(ready).machine?.programFault ?? "", /failed 3 times/);
+  assert.equal(ready.machine?.programFailures, undefined);
+  assert.equal(failThrice(ready).machine?.programFailures?.length, 3);
+});
+
+test("a guest that reports a failure every second changes its status only five times in twenty seconds", () => {
+  const start = { timeMs: 0, monotonicMs: 0 };
+  const machine = { instanceId: "run", startTimeMs: 0, publishedPorts: [] };
+  const booting = machineLaunched(launchBegan(newObservation(0), anAssignment(), false, 0), machine, 120_000, start);
+  let observed = guestBecameReady(booting, "guest", start);
+  const lists = new Set<unknown>();
+  for (let timeMs = 0; timeMs < 60_000; timeMs += 1000) {
+    const notice = { kind: "noticed", message: "", failure: "worker ended with exit code 1", timeMs } as const;
+    observed = machineReported(observed, notice, { timeMs, monotonicMs: timeMs });
+    lists.add(observed.machine?.programFailures);
+  }
+  assert.deepEqual([lists.size, observed.machine?.programFailures?.length], [15, 5]);
 });

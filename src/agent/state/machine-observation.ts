@@ -1,5 +1,6 @@
 /** Updates the state of a VM with the steps and events of its machine, from its launch to its stop. Pure. */
-import type { Moment } from "#base/clock.ts";
+import { isWithinLast, type Moment } from "#base/clock.ts";
+import { PROGRAM_LOOP } from "#model/vm/crash-loop.ts";
 import { exitMeanings, isPlannedExit, type VmExit } from "#model/vm/vm-exit.ts";
 import { limitsOf, type VmLimits } from "#model/vm/vm-limits.ts";
 import { CHECK_FAILS, PAUSED, type ReadinessSource, UNHEALTHY, type VmAssignment } from "#model/vm/vm.ts";
@@ -95,7 +96,10 @@ export function machineReported(
     case "warned":
       return machineWarned(observed, event.message);
     case "noticed":
-      return machineWarned(programFailed(observed, event.failure), event.message);
+      // Until the guest is ready, a program may just be waiting for another one. The guest itself ends if that lasts.
+      return event.failure === undefined || observed.machine?.readyAtMs === undefined
+        ? machineWarned(observed, event.message)
+        : programFailed(observed, event.failure, now.timeMs);
     case "copy_waited":
       return observed;
   }
@@ -134,17 +138,17 @@ function machineWarned(observed: VmObservation, message: string): VmObservation 
   return { ...observed, machine: { ...machine, warnings: [...warnings, message] } };
 }
 
-/** The guest starts such a program again by itself, so one failure does not yet make its version bad. */
-const FAILURES_OF_FAULT = 3;
+/** A guest can report failures at will, and each one is written to the store. So it gets one full list in this time. */
+const PROGRAM_FAILURES_PERIOD_MS = 20_000;
 
-/** Until the guest is ready, a program may just be waiting for another one. The guest itself ends if that lasts. */
-function programFailed(observed: VmObservation, failure: string | undefined): VmObservation {
+function programFailed(observed: VmObservation, message: string, timeMs: number): VmObservation {
   const { machine } = observed;
-  if (failure === undefined || machine?.readyAtMs === undefined || machine.programFault !== undefined) return observed;
-  const programFailures = (machine.programFailures ?? 0) + 1;
-  const fault = `its programs have failed ${programFailures} times, and last ${failure}`;
-  const programFault = programFailures < FAILURES_OF_FAULT ? undefined : fault;
-  return { ...observed, machine: { ...machine, programFailures, programFault } };
+  if (machine === undefined) return observed;
+  const earlier = machine.programFailures ?? [];
+  const oldest = earlier[PROGRAM_LOOP.failures - 1];
+  if (oldest !== undefined && isWithinLast(PROGRAM_FAILURES_PERIOD_MS, oldest.timeMs, timeMs)) return observed;
+  const programFailures = [{ message, timeMs }, ...earlier].slice(0, PROGRAM_LOOP.failures);
+  return { ...observed, machine: { ...machine, programFailures } };
 }
 
 const READY = {

@@ -159,7 +159,7 @@ function withMachine(
       liveness: liveness?.state === "hung" ? { ...liveness, state: "failing" } : liveness,
       warnings: sameStart ? status.warnings?.filter((warning) => warning !== FROZEN_WARNING) : undefined,
       cpuLimitWarning: sameStart ? status.cpuLimitWarning : undefined,
-      programFault: sameStart ? status.programFault : undefined,
+      programFailures: sameStart ? status.programFailures : undefined,
     },
   };
 }

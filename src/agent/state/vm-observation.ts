@@ -21,6 +21,7 @@ import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { VolumeDisk } from "#disks/rules/vm-volumes.ts";
 import {
   type DiskSetReport,
+  type ProgramFailure,
   type ReadinessSource,
   SUSPENDED,
   type VmAssignment,
@@ -59,10 +60,7 @@ export interface MachineObservation {
   readonly warnings?: readonly string[] | undefined;
   /** This one of the warnings ends when the limits change. */
   readonly cpuLimitWarning?: string | undefined;
-  /** This daemon has seen so many failures of programs that the guest has started again, since it was ready. */
-  readonly programFailures?: number | undefined;
-  /** See `VmStatus`. */
-  readonly programFault?: string | undefined;
+  readonly programFailures?: readonly ProgramFailure[] | undefined;
 }
 
 /** The runtime supplies these fields of a machine. */

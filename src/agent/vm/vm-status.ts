@@ -55,7 +55,7 @@ export function statusOf(node: ReportingNode, { vmId, goal, observed, orphan, ch
     },
     warnings: machine?.isFrozen === true ? [FROZEN_WARNING, ...(machine.warnings ?? [])] : machine?.warnings,
     cpuLimitWarning: machine?.cpuLimitWarning,
-    programFault: machine?.programFault,
+    programFailures: machine?.programFailures,
     volumes: volumes.length === 0 ? undefined : volumes,
     migrationPauseMs: observed.migrationPauseMs,
     epoch: isOrphan ? 0 : goal.assignment.epoch,

@@ -13,7 +13,7 @@ const vm = joinVm(newIntent("1", { ...request, spec, desiredState: "running" }, 
 
 function memberOf(version: number, phase: Member["phase"] = "serving", phaseMs = 60_000): Member {
   const status = { ...vm.status, state: phase === "lost" ? "lost" : "running", reason: "replaced" } as const;
-  return { vm: { ...vm, status }, version, phase, phaseMs, problem: "", waitedMs: 0, hasServed: false };
+  return { vm: { ...vm, status }, version, phase, phaseMs, problem: "", waitedMs: 0, quietMs: 0, hasServed: false };
 }
 
 const phases = fc.oneof(

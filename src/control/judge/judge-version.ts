@@ -11,7 +11,7 @@
 import { isPassing } from "#base/errors.ts";
 import { formatDuration } from "#base/quantity.ts";
 import { failsCheck, PROVING_MS, STEADY_MS } from "#model/network/serving.ts";
-import { failuresOf } from "#model/vm/crash-loop.ts";
+import { failuresOf, PROGRAM_LOOP, programFailuresOf } from "#model/vm/crash-loop.ts";
 import { describeExit, type VmExit } from "#model/vm/vm-exit.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { type Comparison, judgeRequests } from "./judge-requests.ts";
@@ -41,6 +41,10 @@ export interface Trial {
 export const DEFAULT_DEADLINE_MS = 600_000;
 /** A first version often starts together with its database, and there is nothing to which it could go back. */
 const FIRST_VERSION_EXITS = 5;
+/** The guest starts a program again by itself, so one failure does not yet make its version bad. */
+const PROGRAM_FAILURES = 3;
+/** In a loop, the guest waits for half of this before it starts a program again. */
+const PROVING_AFTER_LOOP_MS = 60_000;
 
 export function judgeVersion(trial: Trial): Verdict {
   const { fresh, count, comparison, isTrusted } = trial;
@@ -59,11 +63,18 @@ export function judgeVersion(trial: Trial): Verdict {
   return requests ?? { kind: "good", reason: "serving", message: "" };
 }
 
-/** A member whose guest has ended before must prove itself, whatever the others do. */
+/** A member whose guest has ended before, or whose program has failed, must prove itself, whatever the others do. */
 export function hasProved(members: readonly Member[], count: number, isTrusted = false): boolean {
   const isProved = ({ phaseMs }: Member): boolean => phaseMs >= (isTrusted ? STEADY_MS : PROVING_MS);
-  const good = members.filter((each) => isServing(each) && (isProved(each) || newFailuresOf(each.vm).length === 0));
+  const good = members
+    .filter((each) => isServing(each) && (isProved(each) || newFailuresOf(each.vm).length === 0))
+    .filter((each) => isTrusted || hasSteadyPrograms(each));
   return count === 0 || (good.length >= count && good.some(isProved));
+}
+
+function hasSteadyPrograms({ vm, quietMs }: Member): boolean {
+  const { length } = programFailuresOf(vm);
+  return length === 0 || quietMs >= (length < PROGRAM_LOOP.failures ? PROVING_MS : PROVING_AFTER_LOOP_MS);
 }
 
 export function whyNotServing(member: Member): Reason {
@@ -95,16 +106,17 @@ function findExit({ subject, fresh, old, hasFallback }: Trial): Reason | undefin
   return undefined;
 }
 
-/**
- * The fault lasts as long as the guest. So it counts neither for a first version, whose worker may only wait for its
- * database, nor for a trusted one, whose guests may have run for months.
- */
+/** The guests of a trusted version may have run for months. The worker of a first version may wait for its database. */
 function findFailingProgram({ subject, fresh, hasFallback, isTrusted }: Trial): Reason | undefined {
-  // A VM that is about to restart with other settings still has the status of its old guest, but does not serve.
-  const member = fresh.find((each) => isServing(each) && each.vm.status.programFault !== undefined);
-  if (member === undefined || !hasFallback || isTrusted) return undefined;
-  const where = subject === undefined ? "" : `${subject} does not work on ${nameOfMember(member)}: `;
-  return { reason: "member_exited", message: `${where}${member.vm.status.programFault}` };
+  const limit = hasFallback ? PROGRAM_FAILURES : PROGRAM_LOOP.failures;
+  for (const member of isTrusted ? [] : fresh) {
+    const failures = programFailuresOf(member.vm);
+    if (failures[0] === undefined || failures.length < limit) continue;
+    const where = subject === undefined ? "" : `${subject} does not work on ${nameOfMember(member)}: `;
+    const fault = `its programs have failed ${failures.length} times, and last ${failures[0].message}`;
+    return { reason: "member_exited", message: where + fault };
+  }
+  return undefined;
 }
 
 /** While old members serve, it can be tried again until the deadline. */

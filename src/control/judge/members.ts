@@ -21,6 +21,8 @@ export interface Member extends Standing {
   readonly phaseMs: number;
   /** It has tried to prove itself for this long. An interruption that is not its fault resets this. */
   readonly waitedMs: number;
+  /** None of its programs has failed for this long. */
+  readonly quietMs: number;
   /** Its present guest has served, so a check that fails does not mean that its program still starts. */
   readonly hasServed: boolean;
   /** It stays until another member serves in its place, because its node is drained, or has no daemon. */
@@ -40,6 +42,7 @@ export function followMember(earlier: Member | undefined, vm: Vm, standing: Stan
   const isStillUnplaced = earlier?.phase === "unplaced" && phase === "unplaced";
   const hasMoved = (earlier && nodeOf(earlier)) !== undefined && earlier?.vm.placement?.epoch !== vm.placement?.epoch;
   const getsRoom = earlier?.phase === "unplaced" && phase !== "unplaced";
+  const isQuiet = same?.vm.status.programFailures?.[0]?.timeMs === vm.status.programFailures?.[0]?.timeMs;
   return {
     vm,
     version: vm.intent.owner?.version ?? 0,
@@ -47,6 +50,7 @@ export function followMember(earlier: Member | undefined, vm: Vm, standing: Stan
     problem: standing.problem,
     phaseMs: same?.phase === phase ? same.phaseMs + elapsedMs : 0,
     waitedMs: (goesOnWaiting || isStillUnplaced) && !hasMoved && !getsRoom ? earlier.waitedMs + elapsedMs : 0,
+    quietMs: same !== undefined && isQuiet ? same.quietMs + elapsedMs : 0,
     hasServed: hasServedOf(vm, phase, same?.hasServed === true),
   };
 }

@@ -40,7 +40,11 @@ function createMember({ timeoutRounds }: Story) {
       end(count, isLate(since) ? count : 0, (round - since) * JUDGE_INTERVAL_MS);
     waiting = [...waiting.filter((each) => !ended.includes(each)), { round, count: requests * shares.hanging }];
     end(requests * (1 - shares.hanging), requests * shares.failing, 20);
-    const source = { source: "edge", requestsPerSecond: 0, waiting: waiting.reduce((sum, { count }) => sum + count, 0) };
+    const source = {
+      source: "edge",
+      requestsPerSecond: 0,
+      waiting: waiting.reduce((sum, { count }) => sum + count, 0),
+    };
     return { vmId: "vm", isDisturbed: false, sources: [{ ...counts, ...source }] };
   };
 }

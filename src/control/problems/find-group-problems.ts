@@ -26,7 +26,7 @@ import { countText } from "#view/counts.ts";
 import { objectPath, releasePath } from "#view/paths.ts";
 import { timeFromMessage } from "#wire/common-codec.ts";
 import { isOfRunningApply } from "../apply/run/lineage.ts";
-import { identityOfVm, lostNodesOf, RESTARTS } from "./find-vm-problems.ts";
+import { identityOfVm, lostNodesOf, PROGRAM_RESTARTS, RESTARTS } from "./find-vm-problems.ts";
 import { type Finding, grace, type Identity, sentences, type Survey } from "./finding.ts";
 import { about, findWarnings } from "./object-findings.ts";
 
@@ -84,12 +84,15 @@ function findCrashLoop({ nowMs }: Survey, group: ObjectOf<Group>, members: reado
   const [first] = loops.toSorted((left, right) => (left.member < right.member ? -1 : 1));
   if (first === undefined) return undefined;
   const { name } = group.metadata;
+  const who = loops.length === 1 ? "A member" : `${loops.length} members`;
   return {
     ...about(groupKind, group, "crash_loop"),
     severity: "failure",
-    title: `${loops.length === 1 ? "A member" : `${loops.length} members`} of group ${name} ${loops.length === 1 ? "keeps" : "keep"} crashing`,
+    title: first.isOfProgram
+      ? `A program of group ${name} keeps crashing`
+      : `${who} of group ${name} ${loops.length === 1 ? "keeps" : "keep"} crashing`,
     reason: `${first.member} has ${first.text}`,
-    response: RESTARTS,
+    response: first.isOfProgram ? PROGRAM_RESTARTS : RESTARTS,
     advice: `\`blixard logs group/${name}\` shows why. \`blixard group undo ${name}\` returns to the version before.`,
     sinceMs: first.sinceMs,
     graceMs: grace.certainMs,

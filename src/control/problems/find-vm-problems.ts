@@ -17,6 +17,8 @@ import { type Finding, grace, type Identity, sentences, type Survey } from "./fi
 type OfVm = Omit<Finding, "project" | "subject" | "path">;
 
 export const RESTARTS = "The cluster starts it again after each exit, with a pause that grows to 5 minutes.";
+export const PROGRAM_RESTARTS =
+  "The guest runs on, and starts the program again, with a pause that grows to 30 seconds.";
 
 const finders: readonly ((survey: Survey, vm: Vm) => OfVm | undefined)[] = [
   findFailedRelease,
@@ -85,9 +87,9 @@ function findCrashLoop({ nowMs }: Survey, vm: Vm): OfVm | undefined {
   return {
     kind: "crash_loop",
     severity: "failure",
-    title: `VM ${name} keeps crashing`,
+    title: `${crashes.isOfProgram ? "A program of " : ""}VM ${name} keeps crashing`,
     reason: `It has ${crashes.text}`,
-    response: RESTARTS,
+    response: crashes.isOfProgram ? PROGRAM_RESTARTS : RESTARTS,
     advice: `\`blixard vm logs ${name}\` shows why. After a fix, \`blixard vm restart ${name}\` ends the pause.`,
     sinceMs: crashes.sinceMs,
     graceMs: grace.certainMs,

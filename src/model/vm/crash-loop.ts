@@ -1,15 +1,32 @@
-/** Decides whether a guest keeps ending. Between two exits, the state of such a VM looks as good as any. Pure. */
+/**
+ * Decides whether a guest keeps ending, or one of its programs keeps failing. Between two failures, the state of such a VM
+ * looks as good as any. Pure.
+ */
 import { isWithinLast } from "#base/clock.ts";
 import { formatDuration } from "#base/quantity.ts";
 import { defaultRestartLimits } from "./restart-policy.ts";
 import { describeExit, isFaultOfGuest, type VmExit } from "./vm-exit.ts";
 import { exitsOf } from "./vm-history.ts";
-import type { Vm, VmOperationKind } from "./vm.ts";
+import type { ProgramFailure, Vm, VmOperationKind } from "./vm.ts";
 
 const MINUTE_MS = 60_000;
 const CRASH_LOOP = { exits: 3, withinMs: 5 * MINUTE_MS } as const;
 /** This is the longest pause, a boot, and the time after which a guest counts as healthy. */
 const LONGEST_GAP_MS = defaultRestartLimits.maximumDelayMs + MINUTE_MS + defaultRestartLimits.healthyAfterMs;
+
+/**
+ * The guest starts a program again within 30 seconds, and at first much sooner. A worker that waits for its database thus
+ * fails a few times in a moment, which is no loop yet.
+ */
+export const PROGRAM_LOOP = { failures: 5, longestGapMs: 2 * MINUTE_MS } as const;
+
+export interface Crashes {
+  /** It follows "it has". */
+  readonly text: string;
+  readonly sinceMs: number;
+  /** The guest runs on, and starts the program again. */
+  readonly isOfProgram: boolean;
+}
 
 /** After these, the guest may have other settings. */
 const freshStarts: ReadonlySet<VmOperationKind> = new Set(["start", "restart"]);
@@ -26,6 +43,27 @@ function failuresSinceStart(vm: Vm): readonly VmExit[] {
   return failuresOf(vm).filter(({ timeMs }) => timeMs > (start?.timeMs ?? 0));
 }
 
+/** A VM that is about to stop or restart still has the status of its old guest, which does not count. */
+export function programFailuresOf({ intent, status }: Vm): readonly ProgramFailure[] {
+  const staysUp = intent.desiredState === "running" && status.observedRestartGeneration >= intent.restartGeneration;
+  return (staysUp && status.programFailures) || [];
+}
+
+/** Returns the newest failures, as far as each has followed the one before it, and the last is recent. */
+function seriesOf<T extends { readonly timeMs: number }>(failures: readonly T[], gapMs: number, nowMs: number) {
+  const end = failures.findIndex(
+    ({ timeMs }, index) => !isWithinLast(gapMs, timeMs, failures[index - 1]?.timeMs ?? nowMs),
+  );
+  return end === -1 ? failures : failures.slice(0, end);
+}
+
+function findProgramLoop(vm: Vm, nowMs: number): Crashes | undefined {
+  const series = seriesOf(programFailuresOf(vm), PROGRAM_LOOP.longestGapMs, nowMs);
+  const [newest, oldest] = [series[0], series[PROGRAM_LOOP.failures - 1]];
+  if (newest === undefined || oldest === undefined) return undefined;
+  return { text: `a program that keeps failing: ${newest.message}`, sinceMs: oldest.timeMs, isOfProgram: true };
+}
+
 function describeLoop(exits: readonly VmExit[], periodMs: number): string | undefined {
   if (exits[0] === undefined || exits.length < CRASH_LOOP.exits) return undefined;
   return `ended ${exits.length} times in ${formatDuration(periodMs)}: ${describeExit(exits[0])}`;
@@ -37,29 +75,29 @@ function describeLoop(exits: readonly VmExit[], periodMs: number): string | unde
  */
 export function findCrashLoop(vm: Vm, nowMs: number): string | undefined {
   const recent = failuresSinceStart(vm).filter(({ timeMs }) => isWithinLast(CRASH_LOOP.withinMs, timeMs, nowMs));
-  return describeLoop(recent, CRASH_LOOP.withinMs);
+  return describeLoop(recent, CRASH_LOOP.withinMs) ?? findProgramLoop(vm, nowMs)?.text;
 }
 
 /** Users see this. It lasts when the pauses before the restarts have become too long for `findCrashLoop`. */
-export function describeCrashes(
-  vm: Vm,
-  nowMs: number,
-): { readonly text: string; readonly sinceMs: number } | undefined {
-  const failures = failuresSinceStart(vm);
-  const end = failures.findIndex(({ timeMs }, index) => {
-    return !isWithinLast(LONGEST_GAP_MS, timeMs, failures[index - 1]?.timeMs ?? nowMs);
-  });
-  const series = end === -1 ? failures : failures.slice(0, end);
+export function describeCrashes(vm: Vm, nowMs: number): Crashes | undefined {
+  const series = seriesOf(failuresSinceStart(vm), LONGEST_GAP_MS, nowMs);
   const [lastMs = 0, sinceMs = 0] = [series[0]?.timeMs, series.at(-1)?.timeMs];
   const periodMs = Math.max(CRASH_LOOP.withinMs, Math.ceil((lastMs - sinceMs) / MINUTE_MS) * MINUTE_MS);
   const text = describeLoop(series, periodMs);
-  return text === undefined ? undefined : { text, sinceMs };
+  return text === undefined ? findProgramLoop(vm, nowMs) : { text, sinceMs, isOfProgram: false };
 }
 
-/** Returns the VM as users see it. The warning about a member is that of its group. */
+/** Returns the VM as users see it. The warning about the loop of a member is that of its group. */
 export function withCrashWarning(vm: Vm, nowMs: number): Vm {
   const loop = vm.intent.owner === undefined ? describeCrashes(vm, nowMs)?.text : undefined;
-  if (loop === undefined) return vm;
-  const warning = `it has ${loop}; \`blixard vm logs ${vm.intent.name}\` shows why`;
-  return { ...vm, status: { ...vm.status, warnings: [warning, ...(vm.status.warnings ?? [])] } };
+  const ofLoop = loop === undefined ? [] : [`it has ${loop}; \`blixard vm logs ${vm.intent.name}\` shows why`];
+  const ofPrograms = (vm.status.programFailures ?? []).map(({ message }) => describeRestart(message));
+  const added = [...ofLoop, ...ofPrograms];
+  if (added.length === 0) return vm;
+  return { ...vm, status: { ...vm.status, warnings: [...new Set([...added, ...(vm.status.warnings ?? [])])] } };
+}
+
+/** @param end a clause such as "worker ended with exit code 1" */
+export function describeRestart(end: string): string {
+  return `Program ${end}, and the guest starts it again.`;
 }

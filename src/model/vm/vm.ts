@@ -186,6 +186,13 @@ export interface VmIntent extends VmSettings {
 }
 export const MAXIMUM_OPERATIONS = 16;
 
+/** One of several programs has failed, and its guest starts it again by itself. */
+export interface ProgramFailure {
+  /** This is a clause such as "worker ended with exit code 1". */
+  readonly message: string;
+  readonly timeMs: number;
+}
+
 /** The guest has ended, and its restart policy leaves it down. No node starts it again for this generation. */
 export interface VmCompletion {
   readonly generation: number;
@@ -310,8 +317,8 @@ export interface VmStatus {
   readonly warnings?: readonly string[] | undefined;
   /** This one of the warnings ends when the limits change. */
   readonly cpuLimitWarning?: string | undefined;
-  /** The present guest has several programs, which have failed repeatedly since it was ready. This says how. */
-  readonly programFault?: string | undefined;
+  /** These are the last failures since the present guest was ready. The newest comes first. */
+  readonly programFailures?: readonly ProgramFailure[] | undefined;
   /** The guest was halted for this long when it migrated to this node. */
   readonly migrationPauseMs?: number | undefined;
   readonly readiness: ReadinessSource | undefined;

@@ -134,7 +134,7 @@ function warnOfCrashLoop({ metadata, status }: ObjectOf<Group>): string | undefi
   const [member, ...others] = status?.members.filter(({ crashLoop }) => crashLoop !== "") ?? [];
   if (member === undefined) return undefined;
   const who = others.length === 0 ? "A member keeps" : `${others.length + 1} members keep`;
-  return `${who} ending. ${member.name} has ${member.crashLoop}. \`blixard logs group/${metadata.name}\` shows why.`;
+  return `${who} failing. ${member.name} has ${member.crashLoop}. \`blixard logs group/${metadata.name}\` shows why.`;
 }
 
 function warnOfMembers(group: ObjectOf<Group>): string | undefined {

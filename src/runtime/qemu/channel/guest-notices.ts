@@ -1,6 +1,7 @@
 /** Follows what the guest has to tell its users. images/agent/notices.c is the other end. */
 import type { Clock } from "#base/clock.ts";
 import { pause } from "#base/waiting.ts";
+import { describeRestart } from "#model/vm/crash-loop.ts";
 import { signalNameOf } from "#model/vm/signals.ts";
 import { adviceOnMemory } from "#model/vm/vm-exit.ts";
 import type { GuestNotice } from "../../runtime.ts";
@@ -41,7 +42,7 @@ export function parseNotice(line: string, memoryBytes: number): GuestNotice | un
   const exit = parseWaitStatus([status]);
   const how =
     exit.kind === "exited" ? `ended with exit code ${exit.code}` : `was killed by ${signalNameOf(exit.signal)}`;
-  const message = `Program ${program} ${how}, and the guest starts it again.`;
+  const message = describeRestart(`${program} ${how}`);
   // A worker with `restart = "always"` may end on purpose after some work.
   return exit.kind === "exited" && exit.code === 0 ? { message } : { message, failure: `${program} ${how}` };
 }
