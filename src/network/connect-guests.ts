@@ -36,6 +36,8 @@ export function connectGuests(options: ConnectGuestsOptions): GuestInterfaces {
   const { networks, memberOf, edge, ports, clock } = options;
   const networkOf = (vmId: string): KeptNetwork | undefined => networks.get(memberOf(vmId)?.networkId ?? "");
   const localOf = (vmId: string): NetworkMember | undefined => networkOf(vmId)?.open?.router.locals.get(vmId);
+  /** A former address is only that of the guest before. */
+  const hasAddress = (vmId: string): boolean => localOf(vmId) !== undefined && localOf(vmId)?.isFormer !== true;
 
   function unavailable(vmId: string): BlixardError {
     const reason = options.unsupported() ?? networkOf(vmId)?.problem ?? "it has not learned the VM's address";
@@ -67,7 +69,7 @@ export function connectGuests(options: ConnectGuestsOptions): GuestInterfaces {
   return {
     async prepare(vmId, signal) {
       const untilMs = clock.monotonicMs() + MEMBER_TIMEOUT_MS;
-      while (localOf(vmId) === undefined || networkOf(vmId)?.problem !== undefined) {
+      while (!hasAddress(vmId) || networkOf(vmId)?.problem !== undefined) {
         const leftMs = untilMs - clock.monotonicMs();
         if (leftMs <= 0 || options.unsupported() !== undefined) throw unavailable(vmId);
         await atMost(clock, leftMs, unlessAborted(options.nextUpdate(), signal));

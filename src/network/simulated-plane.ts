@@ -2,7 +2,7 @@
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { setOrDelete } from "#base/maps.ts";
-import type { EdgeCertificate, TunnelEndpoint } from "#model/network/network.ts";
+import type { EdgeCertificate, NetworkMember, TunnelEndpoint } from "#model/network/network.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import type { NetworkChange, NetworkPlane } from "./network-plane.ts";
 import { createNetworkState } from "./plan/network-state.ts";
@@ -16,6 +16,8 @@ export const SIMULATED_KEY = Buffer.alloc(32, "simulated").toString("base64");
 export interface SimulatedPlane extends NetworkPlane {
   /** Checks run by themselves only when their VM or their service changes. */
   repeatChecks(): void;
+  /** Returns what the cluster has told this node about a VM. */
+  readonly memberOf: (vmId: string) => NetworkMember | undefined;
 }
 
 export interface SimulatedChecks {
@@ -70,6 +72,7 @@ export function createSimulatedPlane(
     repeatChecks() {
       for (const vmId of reported.keys()) check(vmId);
     },
+    memberOf: state.member,
     start: () => Promise.resolve({ kind: "supported", endpoint }),
     update(change) {
       state.apply(change);

@@ -8,6 +8,7 @@ import {
   DiskVolumeRecordSchema,
   type EffectiveSpecRecord,
   EffectiveSpecRecordSchema,
+  FormerNetworkRecordSchema,
   MigrationRecordSchema,
   PlacementEventRecordSchema,
   PlacementRecordSchema,
@@ -29,6 +30,7 @@ import {
 } from "#model/vm/vm-placement.ts";
 import { type VolumeDisk, volumeDisksOf } from "#disks/rules/vm-volumes.ts";
 import {
+  type FormerNetwork,
   type VmAssignment,
   type VmIntent,
   type VmOperation,
@@ -42,6 +44,7 @@ import { desiredVmStateCodec } from "./enum-codec.ts";
 import { type Codec, omitEmpty, oneOf, orElse, orUndefined, required } from "./field-rules.ts";
 import { mapModel } from "./mapping.ts";
 import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
+import { networkFromMessage, networkToMessage } from "./vm-network-codec.ts";
 import { vmSpecFromMessage, vmSpecToMessage } from "./vm-spec-codec.ts";
 import { completionMapping, exitMapping, volumeStateCodec } from "./vm-status-codec.ts";
 import { diskSetMapping, expiryMsCodec } from "./disk-set-codec.ts";
@@ -85,6 +88,9 @@ export const vmIntentMapping = mapModel<VmIntent>().to(VmRecordSchema, {
   trashSecretIds: omitEmpty(),
   purgeTimeMs: { ...expiryMsCodec, property: "expiry" },
   pending: settingsMapping,
+  formerNetwork: mapModel<FormerNetwork>().to(FormerNetworkRecordSchema, {
+    network: required({ toWire: networkToMessage, fromWire: networkFromMessage }),
+  }),
   release: mapModel<VmRelease>().to(VmReleaseRecordSchema, {
     state: orElse(oneOf(["waiting", "proving", "undone", "failed"]), "failed"),
     earlier: settingsMapping,

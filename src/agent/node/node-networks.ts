@@ -238,6 +238,7 @@ function toMember(
     isReady,
     hasEnded,
     hasFailedOver,
+    ...(message.isFormer && { isFormer: true }),
     ...(message.owner && { owner: message.owner }),
     nodeId: message.nodeId || undefined,
     epoch: Number(message.epoch),

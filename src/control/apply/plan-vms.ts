@@ -197,6 +197,7 @@ function planChange(planning: VmPlanning, target: Target, vm: Vm, wanted: Wanted
     ...settings,
     pending: undefined,
     release: undefined,
+    formerNetwork: undefined,
     desiredState: declared.stopped ? "stopped" : "running",
   };
   if (step !== undefined) refuseWhileRestored("update", intent);

@@ -180,7 +180,8 @@ function createNodeNeeds(cache: Pick<WatchCache, "snapshot">, stored: readonly K
     const view = cache.snapshot();
     const used = [...view.pathsUsedBy(vmId)].filter(isUsable);
     const intent = view.intents.get(vmId)?.value;
-    return intent && findPortForOwnNetwork(intent.spec.network) ? [...used, pathOf(ownGroupOf(intent))] : used;
+    const hasOwn = [intent?.spec, intent?.formerNetwork].some((each) => each && findPortForOwnNetwork(each.network));
+    return intent && hasOwn ? [...used, pathOf(ownGroupOf(intent))] : used;
   }
 
   /** Returns the group of the VM's project, if that has a destination for telemetry. */

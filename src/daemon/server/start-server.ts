@@ -8,6 +8,7 @@ import type { NodeClients, NodePorts, ServerPorts } from "#api/ports.ts";
 import type { Issuer } from "#certificate/issuer.ts";
 import { createPlacementRequests } from "#control/moves/placement-requests.ts";
 import { createVmAdmission } from "#control/vm/vm-admission.ts";
+import { createFormerNetworkReconciler } from "#control/vm/former-network-reconciler.ts";
 import { createVmReleaseReconciler } from "#control/vm/vm-release-reconciler.ts";
 import { createLifetimeReconciler } from "#control/vm/lifetime-reconciler.ts";
 import { createMemberReader } from "#api/handlers/group/read-members.ts";
@@ -422,6 +423,7 @@ function startControl(
       ),
       ...others,
       createVmReleaseReconciler({ vms, clock, readMembers, logger: telemetry.logger }),
+      createFormerNetworkReconciler(vms),
       createLifetimeReconciler({ admission, clock, timekeeper, logger: telemetry.logger }),
       createOwnerReconciler(admission),
       ...(own === undefined

@@ -22,7 +22,7 @@ type Address = VmIntent["networkAddress"];
 /** The links of a VM follow from these fields. An apply has them before the VM exists. */
 interface LinkedVm
   extends
-    Pick<VmIntent, "project" | "pending" | "release" | "networkAddress" | "pendingAddress">,
+    Pick<VmIntent, "project" | "pending" | "release" | "networkAddress" | "pendingAddress" | "formerNetwork">,
     Partial<Pick<VmIntent, "desiredState">> {
   readonly spec: Pick<VmIntent["spec"], "network" | "volumes" | "secrets" | "environment">;
 }
@@ -35,12 +35,13 @@ function claimsOfPorts(network: VmNetwork): readonly Claim[] {
   return fixedPortsOf(network).map((port) => claimOfPort(portsFieldOf(network), port));
 }
 
-/** Pending and earlier settings count too, so that the VM can still start with them. */
+/** Pending and earlier settings count too, so that the VM can still start with them. So does its former network. */
 export function linksOfVm(intent: LinkedVm | undefined): Links {
   if (intent === undefined) return noLinks;
-  const { project, spec, release, networkAddress, pendingAddress } = intent;
+  const { project, spec, release, networkAddress, pendingAddress, formerNetwork } = intent;
   const specs = heldSettings(intent).map((settings) => settings.spec);
-  const networks = specs.flatMap(({ network }) =>
+  const withNetworks = formerNetwork === undefined ? specs : [...specs, formerNetwork];
+  const networks = withNetworks.flatMap(({ network }) =>
     network.kind === "private" ? [{ ...useOfNetwork(network.network), project }] : [],
   );
   // The record of a volume names the VM until it is detached.
@@ -53,10 +54,10 @@ export function linksOfVm(intent: LinkedVm | undefined): Links {
       ...volumes.map((name) => ({ kind: volumeKind.name, project, name, field: "spec.volumes" })),
     ],
     claims: [
-      ...[networkAddress, pendingAddress, release?.earlierAddress].flatMap((held) =>
+      ...[networkAddress, pendingAddress, release?.earlierAddress, formerNetwork?.address].flatMap((held) =>
         held ? [claimOfAddress(held.networkId, held.address)] : [],
       ),
-      ...specs.flatMap(({ network }) => claimsOfPorts(network)),
+      ...withNetworks.flatMap(({ network }) => claimsOfPorts(network)),
       ...volumes.map((name) => claimOfVolume(project, name)),
     ],
   };

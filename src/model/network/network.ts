@@ -52,6 +52,8 @@ export interface NetworkMember {
   readonly hasEnded?: boolean;
   /** It has come to its node because the previous one was lost. */
   readonly hasFailedOver?: boolean;
+  /** Only the guest that is about to end has this network and address. */
+  readonly isFormer?: boolean | undefined;
 }
 
 /** A VM must match all terms. Without terms, every VM matches. */

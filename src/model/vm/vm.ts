@@ -134,6 +134,14 @@ export interface VmRelease {
   readonly mustPassCheck?: boolean | undefined;
 }
 
+/** See `former-network.ts`. */
+export interface FormerNetwork {
+  readonly network: VmSpec["network"];
+  readonly address?: VmIntent["networkAddress"];
+  /** The guests from this one on no longer have them. */
+  readonly restartGeneration: number;
+}
+
 /** vms/<id>. */
 export interface VmIntent extends VmSettings {
   readonly id: string;
@@ -152,6 +160,7 @@ export interface VmIntent extends VmSettings {
   readonly networkAddress?: { readonly networkId: string; readonly address: string } | undefined;
   /** `pending` names this fixed address. The VM holds it already, so that its restart cannot fail. */
   readonly pendingAddress?: VmIntent["networkAddress"];
+  readonly formerNetwork?: FormerNetwork | undefined;
   /** The guest has started with the other settings. These replace them when a user starts or restarts the VM. */
   readonly pending?: VmSettings | undefined;
   readonly release?: VmRelease | undefined;

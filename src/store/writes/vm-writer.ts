@@ -8,6 +8,7 @@ import { refuseBusyVolumes } from "#disks/volumes/busy-volumes.ts";
 import { refuseVolumesOfGroups } from "#kinds/declared/group/kept-volumes.ts";
 import { overrideView } from "#kinds/kind.ts";
 import { linksOfVm, withAddress } from "#kinds/declared/vm-links.ts";
+import { planFormerNetwork } from "#model/network/former-network.ts";
 import { addUsage, growthOfVm, noUsage, type Usage } from "#model/quota.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { checkSuspension } from "../cache/check-quota.ts";
@@ -41,17 +42,25 @@ export interface WriterOptions extends CachedStore {
   readonly withinQuota: QuotaGate;
 }
 
+function withFormerNetwork(view: StoreView, before: VmIntent | undefined, next: VmIntent): VmIntent {
+  const vm = before && view.vm(before.id);
+  const node = view.node(vm?.placement?.nodeId ?? "");
+  const formerNetwork = vm && planFormerNetwork({ ...vm, intent: before }, next, node);
+  return formerNetwork === next.formerNetwork ? next : { ...next, formerNetwork };
+}
+
 export function createVmWriter({ withinQuota, ...cached }: WriterOptions): VmWriter {
   return async ({ before, next }, transactionOf, options) => {
     function decide(stored: StoreView) {
       const view = options?.otherChanges?.applyTo(stored) ?? stored;
       refuseBusyVolumes(view, before, next);
       refuseVolumesOfGroups(view, before, next);
-      const intent = withAddress(
+      const addressed = withAddress(
         overrideView(view, { reservedAddresses: options?.reservedAddresses }),
         before,
         withVolumes(view, before, withPinnedSecrets(view, before, next)),
       );
+      const intent = withFormerNetwork(view, before, addressed);
       return { intent, ...planLinks(view, { ...intent, kind: "vm" }, linksOfVm(before), linksOfVm(intent)) };
     }
 

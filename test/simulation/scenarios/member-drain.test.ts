@@ -1,5 +1,6 @@
 /** A member of a service finishes its requests before it stops, whichever node carries them. */
 import assert from "node:assert/strict";
+import { succeeds } from "#base/waiting.ts";
 import { NetworkService } from "#gen/api/blixard/v1/network_pb.ts";
 import { ServiceService } from "#gen/api/blixard/v1/service_pb.ts";
 import { NodeLossPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
@@ -45,6 +46,57 @@ for (const verb of ["stop", "restart", "pause", "suspend", "delete"] as const) {
     await expectWait();
     await endRequest();
     assert.equal(isUntouched(), false);
+  });
+}
+
+const inNetwork = (network: string, address?: string) =>
+  ({ kind: { case: "private", value: { network, ...(address && { address }) } } }) as const;
+
+async function isFree(scene: Scene, address: string): Promise<boolean> {
+  const spec = { image: "small", network: inNetwork("shop", address) };
+  return succeeds(scene.vms.createVm({ name: "other", spec }));
+}
+
+const MOVES = {
+  "another address": (address: string) => inNetwork("shop", address.replace(/\d+$/, "77")),
+  "another network": () => inNetwork("office"),
+  "no network": () => ({ kind: { case: "none", value: {} } }) as const,
+};
+
+for (const [name, networkAfter] of Object.entries(MOVES)) {
+  scenario(`a restart with ${name} waits for the requests at the old address, and then frees it`, async (scene) => {
+    const { home, entrance, expectWait, endRequest, isUntouched } = await beginRequest(scene);
+    await scene.client(NetworkService).createNetwork({ name: "office" });
+    const { id, address } = await scene.vm("web");
+    const addressOn = ({ daemon }: SimulatedMachine) => daemon?.memberOf(id)?.address;
+    await scene.vms.updateVm({ vm: "web", spec: { network: networkAfter(address) } });
+    await scene.change("restart", "web");
+    await expectWait();
+    assert.deepEqual([addressOn(home), addressOn(entrance), await isFree(scene, address)], [address, address, false]);
+    assert.equal(home.daemon?.memberOf(id)?.isFormer, true);
+
+    await endRequest();
+    await scene.pass();
+    const moved = await scene.vm("web");
+    assert.deepEqual([isUntouched(), moved.state, addressOn(home) ?? ""], [false, "running", moved.address]);
+    assert.notEqual(moved.address, address);
+    assert.notEqual(home.daemon?.memberOf(id)?.isFormer, true);
+    assert.equal(await isFree(scene, address), true);
+  });
+}
+
+for (const verb of ["restart", "stop", "delete"] as const) {
+  scenario(`a request to ${verb} a member that leaves its network goes on waiting, and frees that`, async (scene) => {
+    const { expectWait, endRequest } = await beginRequest(scene);
+    await scene.client(NetworkService).createNetwork({ name: "office" });
+    const { address } = await scene.vm("web");
+    await scene.vms.updateVm({ vm: "web", spec: { network: inNetwork("office") } });
+    await scene.change("restart", "web");
+    await scene.change(verb, "web");
+    await expectWait();
+    await endRequest();
+    await scene.pass();
+    assert.equal(await isFree(scene, address), true);
   });
 }
 

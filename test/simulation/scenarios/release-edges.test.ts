@@ -102,7 +102,7 @@ scenario("requests that hang count against a version only while an old member ge
   assert.equal(web.newest?.state, ReleaseState.CANARY, String(web.newest?.message));
   recover();
   await waitForDatabase(500);
-  assert.equal(web.newest?.state, ReleaseState.CANARY, String(web.newest?.message));
+  assert.equal(web.newest?.state, ReleaseState.CANARY, "those requests have come before the old member's return");
   await waitForDatabase(1000);
   await web.expectFailure("slower", /^version 2 left 500 requests without an answer/);
 });

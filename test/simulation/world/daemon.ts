@@ -16,7 +16,7 @@ import { type ServerOptions, startServer } from "#daemon/server/start-server.ts"
 import type { Principal } from "#model/access/principal.ts";
 import type { NodeResources } from "#model/cluster/node.ts";
 import type { ImageManifest } from "#model/image/image.ts";
-import { createSimulatedPlane, SIMULATED_KEY } from "#network/simulated-plane.ts";
+import { createSimulatedPlane, SIMULATED_KEY, type SimulatedPlane } from "#network/simulated-plane.ts";
 import { createGuestTarget } from "#peer/guest-tunnel.ts";
 import type { Runtime } from "#runtime/runtime.ts";
 import type { SimulatedHost } from "#runtime/simulated/simulated-host.ts";
@@ -89,6 +89,7 @@ export interface SimulatedDaemon extends StartedAgent {
   readonly memberCounts: MemberCounts;
   readonly spans: History["spans"];
   readonly repeatChecks: () => void;
+  readonly memberOf: SimulatedPlane["memberOf"];
 }
 
 export const CLUSTER = { id: "00000000-0000-4000-8000-000000000000", name: "simulated", createTimeMs: 0 };
@@ -178,6 +179,7 @@ export async function startDaemon(
     memberCounts: telemetry.guests.members,
     spans: environment.history.spans,
     repeatChecks: networks.repeatChecks,
+    memberOf: networks.memberOf,
   };
 }
 

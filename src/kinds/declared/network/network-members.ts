@@ -16,6 +16,7 @@ import type { Service } from "#gen/api/blixard/v1/service_pb.ts";
 import { addressToNumber } from "#model/address-range.ts";
 import { isAnswering, isGivenUp } from "#model/cluster/node-verdict.ts";
 import { type ClusterAddresses, floatingPortsOf, hostAddressesOf, type ServedPort } from "#model/network/egress.ts";
+import { formerNetworkOf, withNetworkOfGuest } from "#model/network/former-network.ts";
 import { PUBLISHER_LABEL } from "#model/network/publication.ts";
 import { ANY_ADDRESS, publishedPortsOf } from "#model/vm/vm-network.ts";
 import type { RouteListener } from "#model/network/network.ts";
@@ -27,7 +28,8 @@ import { serviceKind, serviceOf } from "./service.ts";
 export const memberKind: DerivedKind<NetworkMember> = {
   name: "network-member",
   schema: NetworkMemberSchema,
-  derive(vm, view) {
+  derive(stored, view) {
+    const vm = withNetworkOfGuest(stored);
     const place = findPlaceInNetwork(vm, view);
     if (place === undefined) return undefined;
     const { group, networkId, address, ownNetwork } = place;
@@ -51,6 +53,7 @@ export const memberKind: DerivedKind<NetworkMember> = {
       epoch: BigInt(placement?.epoch ?? 0),
       nextNodeId: currentMigration(placement)?.toNodeId ?? "",
       ...health,
+      isFormer: formerNetworkOf(stored) !== undefined,
       hasFailedOver: placement?.move?.reason === "node_lost",
       passingServiceIds: [...passingServiceIds],
       failingServiceIds: [...failingServiceIds],

@@ -1,6 +1,7 @@
 /** Derives the service of a VM's published ports, and the network that it may need: see `model/network/publication.ts`. */
 import { create } from "@bufbuild/protobuf";
 import { type NetworkPeer, type Publication, PublicationSchema } from "#gen/api/blixard/node/v1/network_pb.ts";
+import { withNetworkOfGuest } from "#model/network/former-network.ts";
 import { NETWORK_MTU } from "#model/network/mtu.ts";
 import type { NetworkService, PrivateNetwork, TunnelEndpoint } from "#model/network/network.ts";
 import {
@@ -27,7 +28,8 @@ const DRAIN_TIMEOUT_MS = 3_000;
 export const publicationKind: DerivedKind<Publication> = {
   name: "publication",
   schema: PublicationSchema,
-  derive(vm, view) {
+  derive(stored, view) {
+    const vm = withNetworkOfGuest(stored);
     const { id: vmId, name: vmName, project, spec } = vm.intent;
     const place = publishedPortsOf(spec.network).length > 0 ? findPlaceInNetwork(vm, view) : undefined;
     if (place === undefined) return undefined;
