@@ -29,7 +29,16 @@ const networkSchema = z.object({
     mtuBytes: z._default(z.int(), NETWORK_MTU.default),
     isUserNetwork: z.optional(z.boolean()),
   }),
-  members: z.array(z.object({ id: text, name: text, address: text, nodeId: optionalText, nextNodeId: optionalText, isFormer: z.optional(z.boolean()) })),
+  members: z.array(
+    z.object({
+      id: text,
+      name: text,
+      address: text,
+      nodeId: optionalText,
+      nextNodeId: optionalText,
+      isFormer: z.optional(z.boolean()),
+    }),
+  ),
   servedIds: z._default(z.record(text, z.array(text)), {}),
 });
 const wireGuardSchema = z.optional(z.object({ publicKey: text, port: z.int() }));

@@ -129,6 +129,38 @@ test("ports answer on every node, with and without a private network, after a mo
     }
   }));
 
+test("a guest finishes its connections before a restart gives it another network, in which its port answers", (context) =>
+  withCluster(context, { nodes: 2, driver: "qemu" }, async (cluster) => {
+    const { first, run, exec, homeOf } = await prepare(cluster);
+    await run("network create shop");
+    await run("network create office");
+    await run("service create echo --network shop --select app=web --port 7 --publish 7007 --drain-timeout 15s");
+    await run(`vm create web ${GUEST} --network shop --label app=web --publish 8080:80 --wait`);
+    await exec(
+      "web",
+      "setsid nc -ll -p 7 -e cat </dev/null >/dev/null 2>&1 & until netstat -ltn | grep -q ':7 '; do :; done",
+    );
+    const home = await homeOf("web");
+    const other = cluster.machines.find((machine) => machine !== home) ?? assert.fail();
+    await waitForName(other, 8080, "web");
+    const use = await holdConnection(context, cluster, other.number, "7007");
+    const web = async () => (await first.vms())[0] ?? assert.fail();
+
+    await run("vm update web --network office --publish 8080:80");
+    const restarted = run("vm restart web --wait");
+    await waitFor("the drain", async () => (await web()).status?.reason === "draining");
+    await use();
+    await restarted;
+    assert.ok((await exec("web", "ip -4 address")).includes(`inet ${(await web()).address}/`));
+    await waitForName(other, 8080, "web");
+
+    for (const options of ["--network user --publish 8080:80", "--publish 8081:80", "--network shop --publish 8080:80"]) {
+      await run(`vm update web ${options}`);
+      await run("vm restart web --wait");
+      await waitForName(other, /(\d+):80/.exec(options)?.[1] ?? "", "web");
+    }
+  }));
+
 /** With its tunnel on loopback, the second node lets QEMU forward ports, as a node without root does. */
 async function withSimpleSecondNode({ number, node }: ClusterMachine): Promise<void> {
   if (number === 2) await appendFile(node.configFile, '\n[network]\ntunnel_address = "127.0.0.1"\n');

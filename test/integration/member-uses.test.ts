@@ -48,3 +48,18 @@ test(
     await assert.rejects(uses(), { code: "NETWORK_UNAVAILABLE" });
   },
 );
+
+test("the next guest of a VM does not get its former address", { skip: skipWithoutRoot() }, async () => {
+  await using scene = await createNetworkScene(1);
+  const [node] = scene.nodes as [SceneNode];
+  await scene.change({ networks: { shop: aNetwork() } });
+  await scene.addGuest("db", node, { address: "10.9.0.3" });
+  await scene.changeMember("db", { isFormer: true });
+  // A new daemon may start the guest before it has heard from the cluster.
+  node.isCutOff = true;
+  await node.restart();
+  const prepared = node.plane.guests.prepare("db", new AbortController().signal);
+  await node.reconnect();
+  await scene.changeMember("db", { isFormer: false, address: "10.9.0.4" });
+  assert.equal((await prepared).lease.address, "10.9.0.4");
+});

@@ -22,7 +22,10 @@ export function withNetworkOfGuest(vm: Vm): Vm {
   const former = formerNetworkOf(vm);
   if (former === undefined) return vm;
   const { intent } = vm;
-  return { ...vm, intent: { ...intent, spec: { ...intent.spec, network: former.network }, networkAddress: former.address } };
+  return {
+    ...vm,
+    intent: { ...intent, spec: { ...intent.spec, network: former.network }, networkAddress: former.address },
+  };
 }
 
 /** Returns what the next intent must hold. @param node is that of the VM */
@@ -35,5 +38,7 @@ export function planFormerNetwork(vm: Vm, next: VmIntent, node: Node | undefined
   const { networkAddress: address, spec } = intent;
   const isRouted = address !== undefined || findPortForOwnNetwork(spec.network) !== undefined;
   const isSame = hasSameContent([spec.network, address], [next.spec.network, next.networkAddress]);
-  return isRouted && !isSame ? { network: spec.network, address, restartGeneration: next.restartGeneration } : undefined;
+  return isRouted && !isSame
+    ? { network: spec.network, address, restartGeneration: next.restartGeneration }
+    : undefined;
 }

@@ -91,6 +91,7 @@ const limited: Readonly<Record<string, fc.Arbitrary<unknown>>> = {
   "DiskSetReportRecord.state": fc.constantFrom("active", "idle", "missing"),
   "DiskVolumeRecord.state": fc.constantFrom(...diskVolumeStates),
   "EffectiveSpecRecord.spec": encodedSpec,
+  "FormerNetworkRecord.network": specMessage.map(({ network }) => network),
   "JudgementRecord.verdict": fc.constantFrom(...nodeVerdicts),
   "MigrationRecord.reason": fc.constantFrom(...vmMoveReasons),
   "NodeLifeEventRecord.kind": fc.constantFrom(...nodeLifeEventKinds),
