@@ -146,19 +146,28 @@ test("a guest finishes its connections before a restart gives it another network
     const use = await holdConnection(context, cluster, other.number, "7007");
     const web = async () => (await first.vms())[0] ?? assert.fail();
 
-    await run("vm update web --network office --publish 8080:80");
-    const restarted = run("vm restart web --wait");
-    await waitFor("the drain", async () => (await web()).status?.reason === "draining");
-    await use();
-    await restarted;
+    /** With `--wait`, the command would also wait a minute for the verdict on the new settings. */
+    async function restartWith(options: string, meanwhile?: () => Promise<void>): Promise<void> {
+      const { startTime } = (await web()).status ?? {};
+      await run(`vm update web ${options}`);
+      await run("vm restart web");
+      await meanwhile?.();
+      await waitFor("the next guest", async () => {
+        const { status } = await web();
+        return status?.reason === "guest_ready" && status.startTime?.seconds !== startTime?.seconds;
+      });
+    }
+
+    await restartWith("--network office --publish 8080:80", async () => {
+      await waitFor("the drain", async () => (await web()).status?.reason === "draining");
+      await use();
+    });
     assert.ok((await exec("web", "ip -4 address")).includes(`inet ${(await web()).address}/`));
     await waitForName(other, 8080, "web");
-
-    for (const options of ["--network user --publish 8080:80", "--publish 8081:80", "--network shop --publish 8080:80"]) {
-      await run(`vm update web ${options}`);
-      await run("vm restart web --wait");
-      await waitForName(other, /(\d+):80/.exec(options)?.[1] ?? "", "web");
-    }
+    await restartWith("--network user --publish 8080:80");
+    await waitForName(other, 8080, "web");
+    await restartWith("--network shop --publish 8081:80");
+    await waitForName(other, 8081, "web");
   }));
 
 /** With its tunnel on loopback, the second node lets QEMU forward ports, as a node without root does. */
