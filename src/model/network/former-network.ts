@@ -7,7 +7,6 @@
  * Servers read the end from the status, so the next guest needs no leader.
  */
 import { hasSameContent } from "#base/same-content.ts";
-import type { Node } from "../cluster/node.ts";
 import type { FormerNetwork, Vm, VmIntent } from "../vm/vm.ts";
 import { findPortForOwnNetwork } from "./publication.ts";
 
@@ -28,13 +27,12 @@ export function withNetworkOfGuest(vm: Vm): Vm {
   };
 }
 
-/** Returns what the next intent must hold. @param node is that of the VM */
-export function planFormerNetwork(vm: Vm, next: VmIntent, node: Node | undefined): FormerNetwork | undefined {
+/** Returns what the next intent must hold. @param nodeWaits whether its node makes the next guest wait */
+export function planFormerNetwork(vm: Vm, next: VmIntent, nodeWaits: boolean): FormerNetwork | undefined {
   const { intent, status } = vm;
   const held = formerNetworkOf(vm);
   if (held !== undefined || next.restartGeneration === intent.restartGeneration) return held;
-  // A node of release 0.1.0 lacks this, and would start the next guest at the former address.
-  if (status.startTimeMs === undefined || node?.judgesSilence !== true) return undefined;
+  if (status.startTimeMs === undefined || !nodeWaits) return undefined;
   const { networkAddress: address, spec } = intent;
   const isRouted = address !== undefined || findPortForOwnNetwork(spec.network) !== undefined;
   const isSame = hasSameContent([spec.network, address], [next.spec.network, next.networkAddress]);

@@ -44,8 +44,9 @@ export interface WriterOptions extends CachedStore {
 
 function withFormerNetwork(view: StoreView, before: VmIntent | undefined, next: VmIntent): VmIntent {
   const vm = before && view.vm(before.id);
-  const node = view.node(vm?.placement?.nodeId ?? "");
-  const formerNetwork = vm && planFormerNetwork({ ...vm, intent: before }, next, node);
+  // A node of release 0.1.0 lacks this, and would start the next guest at the former address.
+  const nodeWaits = view.node(vm?.placement?.nodeId ?? "")?.judgesSilence === true;
+  const formerNetwork = vm && planFormerNetwork({ ...vm, intent: before }, next, nodeWaits);
   return formerNetwork === next.formerNetwork ? next : { ...next, formerNetwork };
 }
 
