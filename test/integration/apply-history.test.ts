@@ -12,6 +12,8 @@ import { waitFor } from "#test/support/wait-for.ts";
 
 const NETWORK = '[[network]]\nname = "shop"\n';
 const idIn = (list: string): string => /^([0-9a-f]{10}) /m.exec(list)?.[1] ?? assert.fail(list);
+const digestOfTiny = ({ api }: Awaited<ReturnType<typeof createApplyScene>>): string =>
+  api.cache.snapshot().images.get("tiny")?.value.digest ?? assert.fail("the image is missing");
 
 test("the list has author, result and trace, and an undo returns to the earlier file", async (t) => {
   const scene = await createApplyScene(t);
@@ -57,15 +59,16 @@ test("a purged secret leaves no value in the applies that have changed or pruned
   assert.match(await scene.succeed("undo"), /^~ secret kept\n.*0 created, 1 updated/s);
 });
 
-test("an undo gives a VM and a job the version of the image that they had", async (t) => {
+test("an undo gives a VM, a job and the name of their image the version that they had", async (t) => {
   const scene = await createApplyScene(t);
   const tables =
     vmTable("web", 'image = "tiny"') + vmTable("task", 'image = "tiny"', "on_demand = true").replace("vm]", "job]");
   const digests = async () =>
     [
-      await scene.succeed("vm", "get", "web", "-o", "json"),
+      scene.api.cache.snapshot().findVm("web", "default")?.intent.imageDigest ?? "",
       await scene.succeed("job", "get", "task", "-o", "json"),
-    ].map((json) => /sha256:\w+/.exec(json)?.[0]);
+      digestOfTiny(scene),
+    ].map((json) => /sha256:\w+/.exec(json)?.[0] ?? assert.fail(json));
   const seen = [];
   for (const size of [5000, 6000]) {
     await scene.write("kernel", aKernel(size));
@@ -75,6 +78,32 @@ test("an undo gives a VM and a job the version of the image that they had", asyn
   await scene.succeed("undo");
   assert.notDeepEqual(seen[0], seen[1]);
   assert.deepEqual(await digests(), seen[0]);
+  await scene.succeed("undo");
+  assert.deepEqual(await digests(), seen[1], "a second undo brings the changes back");
+});
+
+test("an apply that fails before the cluster has accepted it leaves the name of its image as it was", async (t) => {
+  const scene = await createApplyScene(t);
+  const image = (name: string) => `[[image]]\nname = "${name}"\nkernel = "${name}"\n`;
+  await scene.write("tiny", aKernel(5000));
+  await applied(scene, image("tiny"));
+  const first = digestOfTiny(scene);
+  await scene.write("tiny", aKernel(6000));
+  await scene.write("other", aKernel(7000));
+  const failures = {
+    "another import fails": `${image("other")}digest = "sha256:${"0".repeat(64)}"\n`,
+    "the new version does not fit a VM": vmTable("web", 'image = "tiny"', 'disk_size = "1GiB"'),
+  };
+  for (const [why, tables] of Object.entries(failures)) {
+    const { exitCode, output } = await scene.apply(image("tiny") + tables);
+    assert.notEqual(exitCode, 0, why);
+    assert.match(output, /imports a new version\n~ image tiny\n +its name stands for the earlier version again/, why);
+    assert.equal(digestOfTiny(scene), first, why);
+  }
+  await applied(scene, image("tiny"));
+  assert.notEqual(digestOfTiny(scene), first);
+  await scene.succeed("undo");
+  assert.equal(digestOfTiny(scene), first, "an apply that has changed only an image can be undone too");
 });
 
 test("after is exported and compared, and a file without a count changes none", async (t) => {

@@ -64,7 +64,7 @@ export function applyPortsOf(ports: ServerPorts): ApplyPorts {
 
 export function createApplyHandler(ports: ServerPorts): ServiceImpl<typeof ApplyService> {
   const { admission, objects, applies, cache, clock } = ports;
-  const writers = { vms: admission, objects, deleteImage: applyPortsOf(ports).deleteImage };
+  const writers = { vms: admission, objects, images: ports.manifests, deleteImage: applyPortsOf(ports).deleteImage };
 
   async function describe(plan: Plan, signal: AbortSignal) {
     const { steps, problems, targets, unchanged, appliedFrom, prunedVmIds, waits, warnings, restartReason } = plan;

@@ -78,7 +78,10 @@ export function createImageHandler(ports: ServerPorts): ServiceImpl<typeof Image
       const written = await registerImage(imported, clock, () =>
         isEarly
           ? manifests.createEarly(imported.manifest)
-          : manifests.create({ ...imported.manifest, ...origin }, withVersions()),
+          : manifests.create(
+              { ...imported.manifest, ...origin },
+              { ...withVersions(), isForApply: origin.appliedFrom !== "" },
+            ),
       );
       const { answer, created, repeated, revision } = written;
       await readBack(cache, clock, revision, signal);

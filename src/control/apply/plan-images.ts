@@ -1,12 +1,19 @@
-/** Plans an apply for images and templates. An image can get a new version, but a template cannot change. */
+/**
+ * Plans an apply for images and templates. An image can get a new version, but a template cannot change.
+ *
+ * The caller imports a version before the apply is stored, and the import gives it the name. So the image itself remembers
+ * the version that it has replaced, until the apply has that among its earlier settings.
+ */
 import { BlixardError } from "#base/errors.ts";
 import { linksOfVm } from "#kinds/declared/vm-links.ts";
+import type { ObjectName } from "#kinds/kind.ts";
 import { type ImageSource, parseImageSource } from "#model/image/image-source.ts";
 import type { ImageManifest } from "#model/image/image.ts";
 import { templateFields } from "#model/image/template.ts";
 import { fitToImage, parseNewVmSpec } from "#model/image/vm-from-image.ts";
 import { invalid } from "#model/names.ts";
 import { imageNotFound, templateNotFound } from "#model/not-found.ts";
+import { qualifiedName } from "#model/project.ts";
 import { requestFieldName, vmFields } from "#model/vm/vm-fields.ts";
 import { differingFields } from "#model/vm/vm-update.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
@@ -20,6 +27,8 @@ import { checkQuota } from "#store/cache/check-quota.ts";
 import { checkUserData } from "../vm/user-data.ts";
 import { type Planning, type Step, stepFor, type Target, type Transition } from "./steps.ts";
 
+type ImportedVersion = ImageManifest & { readonly replacedDigest: string };
+
 /** The size of a missing image is unknown, so only its import checks the quota for disk space. */
 export function planImageOrTemplate(planning: Planning, target: Target): Transition {
   const step = target.kind === "image" ? planImage(planning, target) : planTemplate(planning, target);
@@ -32,6 +41,8 @@ function planImage({ view }: Planning, target: Target): Step | undefined {
   const image = lookUpImage(view, target)?.value;
   if (image === undefined) return stepFor("create", target, undefined);
   if (image.guest !== undefined) throw cannotChange(target, "name", "it is a template");
+  const earlier = target.earlier?.version?.imageDigest;
+  if (earlier !== undefined) return earlier === image.digest ? undefined : stepBack(image, earlier);
   const [field, had] = (wanted && findDifference(wanted, image)) ?? [];
   if (field === undefined) return undefined;
   if (wanted?.disk === "" && wanted.kernel === "") {
@@ -43,6 +54,24 @@ function planImage({ view }: Planning, target: Target): Step | undefined {
   }
   const note = field === "digest" ? "its source has new content" : `it was imported with ${had}`;
   return stepFor("update", target, undefined, { notes: [`${note}, so this imports a new version`] });
+}
+
+/** Returns those of the images that were imported for an apply which has not begun. */
+export function findImported(view: StoreView, objects: readonly ObjectName[]): readonly ImportedVersion[] {
+  return objects
+    .flatMap((object) => (object.kind === "image" ? (view.images.get(qualifiedName(object))?.value ?? []) : []))
+    .filter((image): image is ImportedVersion => image.replacedDigest !== undefined);
+}
+
+/** It has the operation ID of its request afterwards, so the way back sees whether somebody else has changed it since. */
+export function stepToVersion({ project, name, digest: from }: ImageManifest, to: string, notes: string[] = []): Step {
+  const write: Step["write"] = ({ images }, { stepId = "" }, signal) =>
+    images.chooseVersion({ project, name, from, to, operationId: stepId }, { signal });
+  return stepFor("update", { kind: "image", project, name }, write, { notes });
+}
+
+export function stepBack(image: ImageManifest, digest: string): Step {
+  return stepToVersion(image, digest, ["its name stands for the earlier version again"]);
 }
 
 /** @throws BlixardError INVALID_ARGUMENT */

@@ -12,6 +12,7 @@ import type { UsedObject } from "#kinds/links.ts";
 import type { Principal } from "#model/access/principal.ts";
 import type { ProjectObject } from "#model/project.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import type { ImageRepository } from "#store/repositories/image-repository.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { ObjectAdmission, ObjectRequest } from "../objects/object-admission.ts";
 import type { Request } from "../request.ts";
@@ -31,6 +32,7 @@ export interface Target extends ObjectName {
 export interface Writers {
   readonly vms: VmAdmission;
   readonly objects: ObjectAdmission;
+  readonly images: Pick<ImageRepository, "chooseVersion">;
   deleteImage(image: ProjectObject, signal: AbortSignal): Promise<unknown>;
 }
 

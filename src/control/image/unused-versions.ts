@@ -33,8 +33,9 @@ function* neededVersions(view: StoreView): Generator<string> {
   for (const job of view.objects(jobKind)) {
     yield* allImagesOfPinned(job.metadata.project, settingsOf(job)).map(keyOf);
   }
-  for (const { value: template } of view.images.values()) {
-    yield* furtherImagesOf(template.project, template.guest?.spec).map(keyOf);
+  for (const [name, { value: image }] of view.images) {
+    yield* furtherImagesOf(image.project, image.guest?.spec).map(keyOf);
+    if (image.replacedDigest !== undefined) yield versionKey(name, image.replacedDigest);
   }
   for (const { value } of view.applies.values()) yield* value.keptImages;
   for (const { orphan } of view.orphans()) {

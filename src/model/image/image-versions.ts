@@ -1,4 +1,7 @@
-/** A name stands for the newest version of an image. VMs, groups and jobs keep the one that they got, by its digest. Pure. */
+/**
+ * A name stands for the newest version of an image, unless an apply has taken that one back. VMs, groups and jobs keep the
+ * one that they got, by its digest. Pure.
+ */
 import { type ImageManifest, versionKey } from "./image.ts";
 
 type Images = ReadonlyMap<string, { readonly value: ImageManifest }>;

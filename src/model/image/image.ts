@@ -50,6 +50,8 @@ export interface ImageManifest {
   readonly source?: ImageSource | undefined;
   /** The set of the `blixard apply` that created it. */
   readonly appliedFrom?: string | undefined;
+  /** It was imported for an apply that has not begun yet. If that fails, the name stands for this version again. */
+  readonly replacedDigest?: string | undefined;
   /** See `listedVolumesOf`. */
   readonly volumes?: readonly string[] | undefined;
   /** Templates only. */

@@ -16,6 +16,7 @@ import { qualifiedName, SHARED, splitQualifiedName } from "#model/project.ts";
 import { MAXIMUM_EARLIER_VERSIONS } from "#model/image/image-versions.ts";
 import { hasSameContent } from "#base/same-content.ts";
 import { noUsage, usageOfImage } from "#model/quota.ts";
+import { settle } from "../kv/compare-and-swap.ts";
 import {
   imageDeletionKey,
   imageKey,
@@ -58,6 +59,14 @@ export interface TemplateRequest {
 export interface WriteOptions extends CallOptions {
   /** Whether other content under the name of an image becomes its new version. Default: it is refused. */
   readonly versions?: "supported" | "unsupported";
+  /** A new version remembers the one that it replaces: see `ImageManifest.replacedDigest`. Default false. */
+  readonly isForApply?: boolean;
+}
+
+export interface VersionChoice extends Pick<ImageRequest, "project" | "name" | "operationId"> {
+  /** Nothing changes unless the name stands for the version with this digest. */
+  readonly from: string;
+  readonly to: string;
 }
 
 export interface ImageRepository {
@@ -70,6 +79,8 @@ export interface ImageRepository {
   createEarly(archive: ImageManifest): Promise<ImageWritten>;
   /** Stores a shared copy of the manifest. @throws BlixardError IMAGE_NOT_FOUND; like `create` */
   share(request: ImageRequest, options?: WriteOptions): Promise<ImageWritten>;
+  /** Lets the name stand for one of the image's versions. @throws BlixardError IMAGE_NOT_FOUND, STORE_* */
+  chooseVersion(choice: VersionChoice, options?: CallOptions): Promise<void>;
   /** Each attempt to save a guest has other content, so the request identifies a template. */
   createTemplate(template: ImageManifest, request: TemplateRequest, options?: CallOptions): Promise<ImageWritten>;
   /** The template that this request has created before. @throws BlixardError OPERATION_ID_REUSED, STORE_* */
@@ -111,7 +122,7 @@ export function createImageRepository(store: KeyValueStore, withinQuota = withou
       isNew = existing?.value.digest !== image.digest;
       const earlier = isNew && existing ? await readEarlier(store, qualifiedName(image), options) : [];
       if (isNew && existing) requireReplaceable(existing.value, image, earlier, options?.versions);
-      const { stored, success, usage } = planImageWrite(image, existing?.value, earlier);
+      const { stored, success, usage } = planImageWrite(settled(image), existing?.value, earlier, options);
       const transaction = once(stored, { compare: [unchanged(key, existing), ...compare], success });
       return withinQuota(
         { project, title: `${kindOf(image)} ${name}`, usage, addsRecords: true },
@@ -146,6 +157,8 @@ export function createImageRepository(store: KeyValueStore, withinQuota = withou
         return { image: { ...own.value, project: SHARED }, compare: [unchanged(key, own)] };
       });
     },
+    chooseVersion: (choice, options) =>
+      settle(`choose a version of image ${choice.name}`, () => tryChoice(store, choice, options)),
     createTemplate: (template, request, options) =>
       createOnce(template, `create template ${template.name}`, digestTemplate(request), options),
     async createdTemplate(operationId, request, options) {
@@ -213,7 +226,17 @@ async function readEarlier(store: KeyValueStore, name: string, options?: CallOpt
 
 const kindOf = ({ guest }: ImageManifest): string => (guest === undefined ? "image" : "template");
 
-function planImageWrite(image: ImageManifest, existing: ImageManifest | undefined, earlier: readonly ImageManifest[]) {
+/** Only the version that has the name waits for an apply, and no copy of it. */
+function settled({ replacedDigest: _replacedDigest, ...image }: ImageManifest): ImageManifest {
+  return image;
+}
+
+function planImageWrite(
+  image: ImageManifest,
+  existing: ImageManifest | undefined,
+  earlier: readonly ImageManifest[],
+  { isForApply = false }: WriteOptions = {},
+) {
   const name = qualifiedName(image);
   const undeleted = deleteKey(imageDeletionKey(name, image.digest));
   if (existing === undefined) {
@@ -233,16 +256,41 @@ function planImageWrite(image: ImageManifest, existing: ImageManifest | undefine
       : [putRecord(imageKey(name), imageCodec, stored)];
     return { stored, success: [...changed, undeleted], usage: noUsage };
   }
+  // The command of an earlier apply may have been killed after its import. Nothing has tried that version.
+  const replacedDigest = existing.replacedDigest ?? existing.digest;
   // Only the apply that has created an image may prune it.
-  const stored = { ...image, appliedFrom: existing.appliedFrom };
-  const success = [
-    putRecord(imageKey(name), imageCodec, stored),
-    putRecord(imageVersionKey(name, existing.digest), imageCodec, existing),
-    deleteKey(imageVersionKey(name, image.digest)),
-    undeleted,
-  ];
+  const stored = { ...image, appliedFrom: existing.appliedFrom, ...(isForApply && { replacedDigest }) };
+  const success = [...replaceVersion(existing, stored), undeleted];
   const diskBytes = usageOfImage(image, existing, ...earlier).diskBytes - usageOfImage(existing, ...earlier).diskBytes;
   return { stored, success, usage: { ...noUsage, diskBytes } };
+}
+
+function replaceVersion(present: ImageManifest, next: ImageManifest): readonly StoreOperation[] {
+  const name = qualifiedName(present);
+  const named = putRecord(imageKey(name), imageCodec, next);
+  if (next.digest === present.digest) return [named];
+  const kept = putRecord(imageVersionKey(name, present.digest), imageCodec, settled(present));
+  return [named, kept, deleteKey(imageVersionKey(name, next.digest))];
+}
+
+async function tryChoice(store: KeyValueStore, choice: VersionChoice, options?: CallOptions) {
+  const { from, to, operationId } = choice;
+  const name = qualifiedName(choice);
+  const present = await readRecord(store, imageKey(name), imageCodec, options);
+  if (present?.value.digest !== from) return { value: undefined };
+  const key = to === from ? imageKey(name) : imageVersionKey(name, to);
+  const chosen = await readRecord(store, key, imageCodec, options);
+  if (chosen === undefined) throw versionIsGone(choice.name);
+  const next = { ...settled(chosen.value), appliedFrom: present.value.appliedFrom, operationId };
+  const compare = [unchanged(imageKey(name), present), unchanged(key, chosen)];
+  const { succeeded } = await store.transact({ compare, success: replaceVersion(present.value, next) }, options);
+  return succeeded ? { value: undefined } : undefined;
+}
+
+function versionIsGone(name: string): BlixardError {
+  return new BlixardError("IMAGE_NOT_FOUND", `the earlier version of image ${name} has been deleted`, {
+    hint: "Import it again, or apply the earlier file.",
+  });
 }
 
 /** Plans the transaction that deletes an earlier version. @throws BlixardError STORE_* */

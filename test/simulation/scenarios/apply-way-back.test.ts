@@ -120,6 +120,46 @@ scenario("a pruned image stays through a repeated apply, and without it nothing 
   await assert.rejects(applies.undoApply({}), { code: "APPLY_NOT_UNDOABLE", message: /group web cannot go back/ });
 });
 
+/** Imports a version as the command does before its apply. Returns its digest. */
+async function importForApply(scene: Scene, version: number, appliedFrom = "set shop"): Promise<string> {
+  const [request] = importRequests("small", "default", version);
+  Object.assign(request?.message?.value ?? {}, { appliedFrom });
+  return (await scene.client(ImageService).importImage(ReadableStream.from([request ?? {}]))).image?.digest ?? "";
+}
+
+scenario("after a failed apply, a new VM gets the version of the image that has worked", ONE, async (scene) => {
+  runPrograms(scene.cluster);
+  const { apply, begin, ended } = filesIn(scene);
+  const first = scene.cluster.view().images.get("small")?.value.digest;
+  const good = await importForApply(scene, 2);
+  await apply(table("image", "small"));
+  // The first command is killed after its import. Nothing uses the good version, and the leader has time to delete it.
+  await importForApply(scene, 3);
+  await importForApply(scene, 4);
+  await scene.pass(2 * MINUTE_MS);
+  const { result, done } = await ended(await begin(table("image", "small") + group("web", CRASHES)));
+  assert.deepEqual([result, done], ["went back", ["create group web", "update image small", "delete group web"]]);
+  const { id } = await scene.createVm("later", { image: "small" });
+  assert.equal(scene.cluster.view().vm(id)?.intent.imageDigest, good);
+  await scene.pass(2 * MINUTE_MS);
+  assert.deepEqual(
+    [...scene.cluster.view().earlierImages.values()].map(({ value }) => value.digest),
+    [first],
+    "only the version for the undo of the first apply takes space",
+  );
+});
+
+scenario("an undo spares a version of an image that was imported later", ONE, async (scene) => {
+  const { apply, applies, ended } = filesIn(scene);
+  await importForApply(scene, 2);
+  await apply(table("image", "small") + group("web"));
+  const later = await importForApply(scene, 3, "");
+  const { done, notes } = await ended((await applies.undoApply({})).apply);
+  assert.deepEqual(done, ["delete group web"]);
+  assert.deepEqual(notes, ["image small stays as it is, because it has got another version since."]);
+  assert.equal(scene.cluster.view().images.get("small")?.value.digest, later);
+});
+
 scenario("a new VM that fails its check does not keep the others from going back", ONE, async (scene) => {
   runPrograms(scene.cluster);
   const { apply, begin, ended } = filesIn(scene);

@@ -67,7 +67,11 @@ export const apply = defineCommand({
     if (missing.length === 0) return followApply(context, first, options);
     await checkSources(context, request, first.plan);
     const provided = await provideImages(context, request, header, missing);
-    const response = await send(context, request, header);
+    const response = await send(context, request, header).catch(async (error: unknown) => {
+      // After other errors, the cluster may have accepted the apply.
+      if (fromRpcError(error).fault === "user") await withdraw(context, request, header);
+      throw error;
+    });
     if (response.apply === undefined && response.plan.changes.some(isMissingImage))
       throw new BlixardError("IMAGE_NOT_FOUND", "an image was deleted or replaced during the apply", { hint: AGAIN });
     await followApply(
@@ -142,6 +146,7 @@ async function provideImages(
   await printChanges(context, done);
   for (const change of missing) {
     await provide(context, request, change, plan.appliedFrom).catch(async (error: unknown) => {
+      await withdraw(context, request, header);
       await printChanges(context, await takeBack(context, done));
       throw error;
     });
@@ -149,6 +154,13 @@ async function provideImages(
     await printChanges(context, [change]);
   }
   return done;
+}
+
+/** The names of the imported images go back. A failure of this must not hide the reason for it. */
+async function withdraw(context: CommandContext, request: FileRequest, header: ApplyHeader): Promise<void> {
+  const sent = context.node.client(ApplyService).apply(messagesOf(request, { ...header, withdraw: true }));
+  const response = await sent.catch(() => undefined);
+  await printChanges(context, response?.plan?.changes.filter(({ done }) => done) ?? []);
 }
 
 /** Returns the request with all that only its sources can say. */

@@ -37,8 +37,9 @@ import type { Telemetry } from "#telemetry/port.ts";
 import { changeOf } from "../../objects/object-admission.ts";
 import { checkHeader } from "../apply-set.ts";
 import { type ApplyInput, type Plan, planApply, problemOf } from "../plan-apply.ts";
+import { findImported, stepBack } from "../plan-images.ts";
 import { reserveAddresses } from "../reserve-addresses.ts";
-import type { Caller, Writers } from "../steps.ts";
+import type { Caller, Step, Writers } from "../steps.ts";
 import { byObject, chooseWayBack, headerOfReturn } from "./earlier.ts";
 import { type Judge, plannedVersionsOf } from "./judge-parts.ts";
 import { firstIdOf, lineageOf, turnedBack } from "./lineage.ts";
@@ -95,7 +96,7 @@ export function createApplyRequests(options: ApplyRequestOptions) {
     const judged = { view: view(), lineage: lineageOf(record), nowMs: clock.now(), versions: plannedVersionsOf(plan) };
     const facts = { ...judged, judge: judge(judged), plan, steps: plan.steps, restartsVms: record.header.restart };
     return (
-      plan.steps.length + plan.prunedVmIds.length > 0 ||
+      plan.steps.length + plan.prunedVmIds.length + findImported(view(), plan.targets).length > 0 ||
       planNext({ ...facts, isGoingBack: false, stalledMs: 0 }).kind !== "prune"
     );
   }
@@ -115,11 +116,16 @@ export function createApplyRequests(options: ApplyRequestOptions) {
     requireUpgradedServers(view());
     const plan = await diff(input, signal);
     const unstored = { plan, record: undefined, changes: [] };
+    if (header.withdraw) {
+      const steps = findImported(view(), plan.targets).map((image) => stepBack(image, image.replacedDigest));
+      return { ...unstored, plan: await writeNow(input, { ...plan, steps, problems: [] }, steps, writers, signal) };
+    }
     if (plan.problems.length > 0) return unstored;
+    // Only the caller can provide images, so no record waits for them. It gets what it needs for that, such as its project.
     if (plan.steps.some(({ write }) => write === undefined))
       return given.header.onlyIfComplete
         ? unstored
-        : { ...unstored, plan: await prepare(input, plan, writers, signal) };
+        : { ...unstored, plan: await writeNow(input, plan, findPreparations(plan.steps), writers, signal) };
     const items = plan.targets.length === input.declarations.length ? itemsOfTargets(plan) : itemsOf(input);
     const cause = { ...input, id: idOf(newId()), operationId: "", items };
     const record = {
@@ -218,8 +224,14 @@ function authorOf(principal: Principal): StoredApply["author"] {
   throw new BlixardError("PERMISSION_DENIED", `${describePrincipal(principal)} may not apply files`);
 }
 
-/** Only the caller can provide images, so no record waits for them. It gets what it needs for that, such as its project. */
-async function prepare(input: ApplyInput, plan: Plan, writers: Writers, signal: AbortSignal): Promise<Plan> {
+/** Writes steps of the plan without a stored apply. */
+async function writeNow(
+  input: ApplyInput,
+  plan: Plan,
+  steps: readonly Step[],
+  writers: Writers,
+  signal: AbortSignal,
+): Promise<Plan> {
   const refusal = await writeSteps(
     {
       writers,
@@ -229,7 +241,7 @@ async function prepare(input: ApplyInput, plan: Plan, writers: Writers, signal: 
       newStepId: () => undefined,
       reservedAddresses: reserveAddresses(input),
     },
-    findPreparations(plan.steps),
+    steps,
   );
   return refusal === undefined
     ? plan

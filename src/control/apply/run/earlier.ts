@@ -34,6 +34,7 @@ import { readField } from "#kinds/spec.ts";
 import { allImagesOfPinned, vmOf } from "#kinds/vm-settings.ts";
 import { archiveOfVolume } from "#model/image/file-archives.ts";
 import { imageOfVm, versionKey } from "#model/image/image.ts";
+import { qualifiedName } from "#model/project.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -69,6 +70,7 @@ export function captureEarlier(
   change: PlannedChange,
   known: EarlierItem | undefined,
 ): EarlierItem | undefined {
+  if (change.kind === "image" || change.kind === "template") return known ? undefined : captureImage(view, change);
   const isDeleted = change.action === "delete";
   if (known !== undefined && (!isDeleted || known.declaration === undefined)) return undefined;
   const found = findStored(view, change);
@@ -79,6 +81,15 @@ export function captureEarlier(
   // A prune tries again while the object is in use.
   if (known.earlier.isDeleted && known.earlier.hasLostData === fate.hasLostData) return undefined;
   return { ...known, earlier: { ...known.earlier, ...fate, object: { ...known.earlier.object, id } } };
+}
+
+/** A new image stays, so that the next attempt need not send it again. A pruned one cannot return. */
+function captureImage(view: StoreView, change: PlannedChange): EarlierItem | undefined {
+  const { action, project, name } = change;
+  const image = action === "update" ? view.images.get(qualifiedName(change))?.value : undefined;
+  if (image === undefined) return undefined;
+  const declaration = create(DeclarationSchema, { name, project, content: { case: "image", value: {} } });
+  return itemOf({ ...change, id: "" }, { declaration, version: { imageDigest: image.replacedDigest ?? image.digest } });
 }
 
 type Captured = Omit<MessageInitShape<typeof EarlierRecordSchema>, "$typeName"> & {
@@ -156,6 +167,7 @@ function versionThatRuns(object: ObjectOf) {
 /** Returns the keys of the images and archives that the object needs to return. */
 export function imagesOfEarlier({ declaration, earlier }: EarlierItem): readonly string[] {
   const { object, version, isDeleted, hasLostData } = earlier;
+  if (object.kind === "image") return [versionKey(qualifiedName(object), version?.imageDigest ?? "")];
   const isEmptyVolume = object.kind === volumeKind.name && isDeleted && !hasLostData;
   const archive =
     isEmptyVolume && declaration?.content.case === "object" && declaration.content.value.spec?.["archive"];
@@ -176,6 +188,13 @@ export function chooseWayBack(view: StoreView, all: readonly EarlierItem[], line
   const kept: string[] = [];
   const items = all.flatMap((item) => {
     const { object, isDeleted } = item.earlier;
+    if (object.kind === "image") {
+      const image = view.images.get(qualifiedName(object))?.value;
+      if (image === undefined || image.digest === item.earlier.version?.imageDigest) return [];
+      if (lineage.includes(image)) return [item];
+      notes.push(`${titleOfObject(object)} stays as it is, because it has got another version since.`);
+      return [];
+    }
     const found = findStored(view, object);
     const isNew = item.declaration === undefined;
     // What somebody else has deleted stays deleted.

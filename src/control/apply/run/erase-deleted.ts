@@ -30,9 +30,12 @@ function isGone(view: StoreView, { kind: kindName, id }: Holder): boolean {
   return kind ? view.objectById(kind, id) === undefined : !view.intents.has(id) && !view.trashedVms.has(id);
 }
 
+/** The earlier version of an image is only a digest. */
 function holdersOf(items: Iterable<EarlierItem>): readonly Holder[] {
   return [...items].flatMap(({ declaration, earlier: { object, isDeleted } }) =>
-    declaration !== undefined && (!isDeleted || object.kind === secretKind.name) ? object : [],
+    declaration !== undefined && object.kind !== "image" && (!isDeleted || object.kind === secretKind.name)
+      ? object
+      : [],
   );
 }
 

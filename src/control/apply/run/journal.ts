@@ -98,8 +98,8 @@ export async function openJournal(
     const fresh = new Map<string, EarlierItem>();
     for (const { change } of steps) {
       const path = pathOf(change);
-      const hasSettings = change.action !== "run" && change.kind !== "image" && change.kind !== "template";
-      const item = hasSettings && captureEarlier(cache.snapshot(), change, fresh.get(path) ?? earlier.get(path));
+      const item =
+        change.action !== "run" && captureEarlier(cache.snapshot(), change, fresh.get(path) ?? earlier.get(path));
       if (item) fresh.set(path, item);
     }
     const freshParts = partsOfItems(firstIdOf(seen.value), "earlier", seen.value.earlierCount, [...fresh.values()]);
@@ -124,6 +124,16 @@ export async function openJournal(
     return { principal, authorize: (...request) => ports.authorize(principal, ...request) };
   }
 
+  function send(steps: readonly Step[], reservedAddresses: ReadonlySet<string>): Promise<Refusal | undefined> {
+    const record = seen.value;
+    const isGoingBack = record.apply.firstChangeBack !== undefined;
+    const { writerId } = lineageOf(record);
+    const fileOf = ({ change }: Step): string =>
+      (!isGoingBack && declared[change.declaration ?? -1]?.declaration?.file) || record.header.name;
+    const newStepId = (): string => stepIdOfApply(writerId, newId());
+    return writeSteps({ writers, callerNow, fileOf, newStepId, reservedAddresses, signal }, steps);
+  }
+
   return {
     declared,
     callerNow,
@@ -138,16 +148,18 @@ export async function openJournal(
       await save(turnedBack(seen.value, changes));
       settled.clear();
     },
+    /** The caller has made and shown these changes. So the apply can take them back, but does not list them. */
+    async takeOver(steps: readonly Step[]): Promise<void> {
+      if (steps.length === 0) return;
+      await keepEarlier(steps);
+      // An author who has lost a right fails at the first plan.
+      await send(steps, new Set());
+      await save(seen.value);
+    },
     /** Marks the changes that it has made as `done`. */
     async write(steps: readonly Step[], reservedAddresses: ReadonlySet<string>): Promise<Refusal | undefined> {
-      const record = seen.value;
-      const isGoingBack = record.apply.firstChangeBack !== undefined;
-      if (!isGoingBack) await keepEarlier(steps);
-      const { writerId } = lineageOf(record);
-      const fileOf = ({ change }: Step): string =>
-        (!isGoingBack && declared[change.declaration ?? -1]?.declaration?.file) || record.header.name;
-      const newStepId = (): string => stepIdOfApply(writerId, newId());
-      const refusal = await writeSteps({ writers, callerNow, fileOf, newStepId, reservedAddresses, signal }, steps);
+      if (seen.value.apply.firstChangeBack === undefined) await keepEarlier(steps);
+      const refusal = await send(steps, reservedAddresses);
       await log(steps.map(({ change }) => change).filter(({ done }) => done));
       return refusal;
     },
@@ -160,8 +172,10 @@ function createWriters(options: JournalOptions, { deleteImage }: ApplyPorts): Wr
   const withinQuota = createQuotaGate({ store, cache, clock, tracing: telemetry.tracing });
   const vms = createVmRepository(store, createVmWriter({ store, cache, clock, withinQuota }));
   const repository = createObjectRepository(store, cache, clock, withinQuota);
+  const images = createImageRepository(store);
   return {
-    vms: createVmAdmission({ ...writing, vms, images: createImageRepository(store) }),
+    vms: createVmAdmission({ ...writing, vms, images }),
+    images,
     objects: createObjectAdmission({ ...writing, repository, newObjectId: newId }),
     deleteImage,
   };

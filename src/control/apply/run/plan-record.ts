@@ -9,6 +9,7 @@ import { lookUpImage } from "#store/cache/find.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { StoredApply } from "#store/records/apply-record.ts";
 import { type ApplyInput, type Plan, planApply } from "../plan-apply.ts";
+import { findImported, stepToVersion } from "../plan-images.ts";
 import { ownsVms } from "../plan-owners.ts";
 import { reserveAddresses } from "../reserve-addresses.ts";
 import type { Caller, Step } from "../steps.ts";
@@ -125,7 +126,8 @@ export function isRepetition(
   lineage: Lineage,
   isSettled: (path: string) => boolean,
 ): boolean {
-  if (!hasGuests(change) || (change.action !== "create" && change.action !== "update")) return false;
+  if (!(hasGuests(change) || isImage(change)) || (change.action !== "create" && change.action !== "update"))
+    return false;
   // The leader may have ended between the change and its entry in the list.
   const group = change.kind === groupKind.name ? view.object(groupKind, change.project, change.name) : undefined;
   return isSettled(pathOf(change)) || lineage.isOwn(group?.assigned?.versions[0]?.created);
@@ -134,6 +136,16 @@ export function isRepetition(
 /** The caller has provided these, so the leader needs only their names. */
 export function isProvided({ content }: Declaration): boolean {
   return content.case === "image" || content.case === "template";
+}
+
+/** These steps change no version. With them, the apply takes over those that its caller has imported. */
+export function planImportedVersions(view: StoreView, items: readonly ApplyItemRecord[], project: string): Step[] {
+  return items.flatMap(({ declaration, imageDigest }) => {
+    if (declaration?.content.case !== "image") return [];
+    return findImported(view, [{ kind: "image", name: declaration.name, project: declaration.project || project }])
+      .filter(({ digest }) => digest === imageDigest)
+      .map((image) => stepToVersion(image, imageDigest));
+  });
 }
 
 /** Somebody may import another version while a part waits for its turn. The part would then get that one. */

@@ -20,7 +20,7 @@ import { chooseWayBack, headerOfReturn } from "./earlier.ts";
 import { readFailureEvidence } from "./failure-evidence.ts";
 import { firstIdOf, lineageOf } from "./lineage.ts";
 import { type Failure, failureOf, STALL_LIMIT_MS } from "./plan-next.ts";
-import { findLost, isImage } from "./plan-record.ts";
+import { findLost, isImage, planImportedVersions } from "./plan-record.ts";
 import { describeReleases, describeRuns, hasProbation, stepsBeforeReturn, withNotes } from "./plan-report.ts";
 
 /** Going back would need the image. */
@@ -31,6 +31,9 @@ const PROBATION_INTERVALS = 8;
 /** @throws BlixardError NOT_LEADER, STORE_* */
 export async function runApply(run: Run): Promise<void> {
   const applyNow = (): Apply => run.journal.record().apply;
+  // An undo may have turned it back before it has begun.
+  if (applyNow().changeCount === 0 && !applyNow().isOnProbation)
+    await run.journal.takeOver(planImportedVersions(run.view(), run.journal.declared, run.journal.record().project));
   if (applyNow().state !== ApplyState.GOING_BACK && !applyNow().isOnProbation) await goForward(run);
   if (applyNow().isOnProbation) await watchProbation(run);
   if (applyNow().state === ApplyState.GOING_BACK) await goBack(run);

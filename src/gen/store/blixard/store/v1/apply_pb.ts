@@ -224,7 +224,8 @@ export type EarlierRecord = Message<"blixard.store.v1.EarlierRecord"> & {
   object?: ObjectReference | undefined;
 
   /**
-   * The version that ran, with the digests of its images. That of a secret has only a number.
+   * The version that ran, with the digests of its images. That of a secret has only a number, and that of an image only
+   * a digest.
    *
    * @generated from field: blixard.v1.GroupVersion version = 2;
    */
