@@ -27,7 +27,9 @@ export interface ImageFolder extends TemporaryFiles {
 /** These folders name their files by checksums. */
 type Content = "chunks" | "files";
 
-export function pathIn({ directory }: ImageFolder, part: Content | "manifests", name = ""): string {
+export type ManifestFolder = "manifests" | "spare";
+
+export function pathIn({ directory }: ImageFolder, part: Content | ManifestFolder, name = ""): string {
   return join(directory, part, name);
 }
 
@@ -35,7 +37,7 @@ export function pathIn({ directory }: ImageFolder, part: Content | "manifests", 
 export async function makeFolders(folder: ImageFolder): Promise<void> {
   try {
     await mkdir(folder.temporaryDirectory, { recursive: true, mode: 0o700 });
-    for (const part of ["chunks", "files", "manifests"] as const)
+    for (const part of ["chunks", "files", "manifests", "spare"] as const)
       await mkdir(pathIn(folder, part), { recursive: true, mode: 0o700 });
     // An unprivileged hypervisor must be able to open its files by name, but need not list them.
     for (const path of [folder.directory, pathIn(folder, "files")]) await chmod(path, 0o711);

@@ -6,6 +6,7 @@
  *   <directory>/chunks/<sha256>       content of imports, 0700
  *   <directory>/files/<sha256>        complete files, readable by an unprivileged QEMU
  *   <directory>/manifests/            copies of manifests, in case the store is lost
+ *   <directory>/spare/                copies of the manifests of images that were fetched in advance
  *   <directory>/temporary/            files that are being written; emptied at startup
  *
  * Files are synced before they get their final name, so they are always complete.
@@ -25,11 +26,26 @@ import { imageImportIo, imageStorageUsage } from "#gen/telemetry/metrics.ts";
 import { succeeds } from "#base/waiting.ts";
 import { hasChunk, readChunk } from "./chunk-store.ts";
 import { createGarbageCollector } from "./garbage-collector.ts";
-import { type ImageFolder, makeFolders, measureUsedBytes, pathIn, refuseFolder, removeUnless } from "./image-folder.ts";
+import {
+  type ImageFolder,
+  makeFolders,
+  type ManifestFolder,
+  measureUsedBytes,
+  pathIn,
+  refuseFolder,
+  removeUnless,
+} from "./image-folder.ts";
 import type { ImageHeaderInput } from "./image-header.ts";
 import { createImageAssembler, fetchChunks, isChunkIntact, requireChunks } from "./image-assembler.ts";
 import { type ImportedImage, importImage, importTemplate, sizeOf, type TemplateInput } from "./image-importer.ts";
-import { forgetManifest, keepManifest, keyOfImage, listKeptManifests, namesOfImage } from "./kept-manifests.ts";
+import {
+  forgetManifest,
+  forgetSpareManifests,
+  keepManifest,
+  keyOfImage,
+  listKeptManifests,
+  namesOfImage,
+} from "./kept-manifests.ts";
 
 export interface ImageStore {
   /** Creates the directories and removes incomplete files. Call this first. */
@@ -50,6 +66,10 @@ export interface ImageStore {
    * @throws BlixardError IMAGE_CORRUPT with the name of the chunk, DISK_FULL; the reason of `signal`
    */
   materialize(manifest: ImageManifest, signal: AbortSignal): Promise<MaterializedImage>;
+  /** Does the work of `materialize` in advance, so that `dropPrefetched` can undo it. @throws as `materialize` */
+  prefetch(manifest: ImageManifest, signal: AbortSignal): Promise<void>;
+  /** Frees the space of these prefetched images, unless this node has them for another reason too. */
+  dropPrefetched(isUnwanted: (image: ImageReference) => boolean): Promise<void>;
   /**
    * Downloads missing chunks of an image, so that this node can provide it to others. @throws BlixardError
    * IMAGE_CORRUPT, DISK_FULL
@@ -90,6 +110,21 @@ export function createImageStore(options: ImageStoreOptions): ImageStore {
   const importer = { ...folder, assemble, collector, importedBytes, imports: createShares(maximumImports) };
   let usage: Disposable | undefined;
 
+  async function makeWhole(manifest: ImageManifest, part: ManifestFolder, signal: AbortSignal): Promise<void> {
+    using hold = collector.hold();
+    await hold.add(namesOfImage(manifest));
+    const attributes = {
+      "blixard.image.digest": manifest.digest,
+      "blixard.image.name": manifest.name,
+      "blixard.image.size": sizeOf(manifest),
+    };
+    await telemetry.tracing.span(imageMaterialize, { attributes }, async (span) => {
+      const result = await assemble(manifest, signal);
+      await keepManifest(folder, manifest, part);
+      span.setAttributes({ "blixard.image.cache_result": result });
+    });
+  }
+
   return {
     async start() {
       await removeTree(folder.temporaryDirectory).catch((error: unknown) => refuseFolder(folder, error));
@@ -102,19 +137,12 @@ export function createImageStore(options: ImageStoreOptions): ImageStore {
     importTemplate: (template, data, signal) => importTemplate(importer, template, data, signal),
 
     async materialize(manifest, signal) {
-      using hold = collector.hold();
-      await hold.add(namesOfImage(manifest));
-      const attributes = {
-        "blixard.image.digest": manifest.digest,
-        "blixard.image.name": manifest.name,
-        "blixard.image.size": sizeOf(manifest),
-      };
-      await telemetry.tracing.span(imageMaterialize, { attributes }, async (span) => {
-        const result = await assemble(manifest, signal);
-        await keepManifest(folder, manifest);
-        span.setAttributes({ "blixard.image.cache_result": result });
-      });
+      await makeWhole(manifest, "manifests", signal);
       return toMaterialized(manifest, (file) => pathIn(folder, "files", file.sha256));
+    },
+    prefetch: (manifest, signal) => makeWhole(manifest, "spare", signal),
+    async dropPrefetched(isUnwanted) {
+      if (await forgetSpareManifests(folder, isUnwanted)) await collector.request().ended;
     },
 
     async replicate(manifest, signal) {
@@ -186,11 +214,13 @@ async function removeUnneeded(folder: ImageFolder & ImageStoreOptions, isHeld: (
   const stored = await folder.listManifests();
   const storedKeys = new Set(stored.map(keyOfImage));
   const volumeBases = await listVolumeBases(folder);
-  for (const image of (await listKeptManifests(folder)).manifests) {
-    if (volumeBases.has(image.digest)) continue;
+  function isDeleted(image: ImageReference): boolean {
     const key = keyOfImage(image);
-    if (deleted.has(key) && !storedKeys.has(key) && !isHeld(key)) await forgetManifest(folder, image);
+    return deleted.has(key) && !storedKeys.has(key) && !isHeld(key);
   }
+  for (const image of (await listKeptManifests(folder)).manifests)
+    if (!volumeBases.has(image.digest) && isDeleted(image)) await forgetManifest(folder, image);
+  await forgetSpareManifests(folder, isDeleted);
   const { manifests, damaged } = await listKeptManifests(folder);
   const unknown = damaged.find((key) => !storedKeys.has(key) && !deleted.has(key));
   if (unknown !== undefined) {
@@ -199,7 +229,8 @@ async function removeUnneeded(folder: ImageFolder & ImageStoreOptions, isHeld: (
     );
     return;
   }
-  const referenced = [...stored, ...manifests].flatMap((manifest) => manifest.files);
+  const spare = await listKeptManifests(folder, "spare");
+  const referenced = [...stored, ...manifests, ...spare.manifests].flatMap((manifest) => manifest.files);
   const fileSums = new Set(referenced.map((file) => file.sha256));
   const chunkSums = new Set(referenced.flatMap((file) => file.chunkSha256));
   const removed = await removeUnless(folder, "files", (sha256) => fileSums.has(sha256) || isHeld(sha256));

@@ -1,6 +1,9 @@
 import assert from "node:assert/strict";
+import { join } from "node:path";
 import { test } from "node:test";
-import { toMaterialized } from "#image/image-store.ts";
+import { aKernel } from "#test/support/image-files.ts";
+import { importImage, listFiles, never, startImageStore } from "#test/support/image-fixture.ts";
+import { createManualClock } from "#test/support/manual-clock.ts";
 import { anImage } from "#test/support/store-fixtures.ts";
 import { createSpareImageFetcher } from "./fetch-spare-images.ts";
 
@@ -21,14 +24,15 @@ function prepare(disk: { freeBytes: number; totalBytes: number }, sizes: Record<
       },
     },
     images: {
-      async materialize(manifest) {
+      async prefetch(manifest) {
         if (manifest.name === "broken") throw new Error("no server has it");
         fetched.push(manifest.name);
         disk.freeBytes -= 2 * (sizes[manifest.name] ?? 0);
-        return toMaterialized(manifest, () => "");
       },
+      dropPrefetched: async () => undefined,
       collectGarbage: async () => undefined,
     },
+    clock: createManualClock(),
     readDisk: async () => disk,
   });
   return { fetched, pass: () => fetchMissing(new AbortController().signal) };
@@ -55,4 +59,46 @@ test("an image that cannot be fetched does not hold up the others", async () => 
   const { fetched, pass } = prepare({ freeBytes: 800, totalBytes: 1000 }, { broken: 1, good: 1 });
   await assert.rejects(pass(), /no server has it/);
   assert.deepEqual(fetched, ["good"]);
+});
+
+test("a spare image frees its space within an hour of its last need, unless a VM here has used it", async (context) => {
+  const server = await startImageStore(context);
+  const [needed, used, left, deleted] = [
+    await importImage(server, { name: "needed", kernel: aKernel(2001) }),
+    await importImage(server, { name: "used", kernel: aKernel(2002) }),
+    await importImage(server, { name: "left", kernel: aKernel(2003) }),
+    await importImage(server, { name: "deleted", kernel: aKernel(2004) }),
+  ];
+  const node = await startImageStore(context, { fetchChunk: (sha256) => server.images.readChunk(sha256) });
+  let listed = server.manifests;
+  let nowMs = 0;
+  const startDaemon = () =>
+    createSpareImageFetcher({
+      controlPlane: {
+        listSpareImages: async () => listed,
+        resolveImage: async (name) => server.manifests.find((each) => each.name === name) ?? assert.fail(name),
+      },
+      images: node.images,
+      clock: { monotonicMs: () => nowMs },
+      readDisk: async () => ({ freeBytes: 2 ** 30, totalBytes: 2 ** 30 }),
+    });
+  async function expectOnly(...images: typeof listed): Promise<void> {
+    const sums = images.map(({ files }) => files[0]?.sha256);
+    for (const part of ["files", "chunks"])
+      assert.deepEqual(new Set(await listFiles(join(node.directory, part))), new Set(sums));
+  }
+  const first = startDaemon();
+  await first(never);
+  await node.images.materialize(used, never);
+  await expectOnly(needed, used, left, deleted);
+
+  listed = [needed];
+  node.deletions.push(deleted);
+  await first(never);
+  await expectOnly(needed, used, left);
+
+  const second = startDaemon();
+  nowMs += 60 * 60_000;
+  await second(never);
+  await expectOnly(needed, used);
 });

@@ -46,6 +46,7 @@ export function keepSpareImages(
   const fetchMissing = createSpareImageFetcher({
     controlPlane: link.controlPlane,
     images,
+    clock,
     async readDisk() {
       const { bavail, blocks, bsize } = await statfs(config.node.dataDir);
       return { freeBytes: bavail * bsize, totalBytes: blocks * bsize };

@@ -52,6 +52,8 @@ export function createSimulatedImages(
       await fetch(manifest, signal);
       return toMaterialized(manifest, ({ sha256 }) => `/images/${sha256}`);
     },
+    prefetch: fetch,
+    dropPrefetched: async () => {},
     replicate: fetch,
     remove: async (image) => void kept.delete(keyOfImage(image)),
     keptManifests: async () => [...kept.values()],
