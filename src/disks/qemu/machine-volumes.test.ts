@@ -1,11 +1,13 @@
-/** What it means for a disk if the guest's agent does not answer. */
+/** What it means for a disk if the guest's agent does not answer, or takes long. */
 import assert from "node:assert/strict";
+import { PassThrough } from "node:stream";
 import { test } from "node:test";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
 import { anInstanceNote } from "#test/support/instance-note.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import type { GuestChannel } from "#runtime/guest-channel.ts";
 import { unavailable } from "#runtime/qemu/channel/channel-errors.ts";
+import { nodeOfDisk } from "#runtime/qemu/plan/disk-arguments.ts";
 import { createMachineVolumes, tellGuest } from "./machine-volumes.ts";
 
 const plain: VmDisk = { name: "data", sizeBytes: 2 ** 20, kind: "persistent" };
@@ -30,4 +32,28 @@ test("a disk is not ready while the agent that has to find or mount it is silent
 test("a disk is not taken from a guest whose agent is silent, because the guest may have mounted it", async () => {
   for (const expectsAgent of [true, false])
     await assert.rejects(tellSilentGuest(expectsAgent, "remove", plain), isSilent);
+});
+
+test("a guest may fill a new disk for as long as it writes to it, and is given up when that ends", async () => {
+  const clock = createManualClock();
+  let writtenBytes = 0;
+  let isKilled = false;
+  const guest = {
+    async run(_command: unknown, signal: AbortSignal) {
+      const exit = new Promise((_resolve, reject) => signal.addEventListener("abort", () => reject(signal.reason)));
+      const [stdin, stdout, stderr] = [new PassThrough(), new PassThrough(), new PassThrough()];
+      return { stdin, stdout, stderr, exit, [Symbol.dispose]: () => (isKilled = true) };
+    },
+  } as unknown as GuestChannel;
+  const execute = async () => [{ qdev: nodeOfDisk(plain.name), stats: { wr_bytes: writtenBytes } }];
+  const volumes = createMachineVolumes(anInstanceNote({ expectsAgent: true }), execute, clock);
+  const givenUp = assert.rejects(tellGuest({ guest, volumes }, clock, "add", { ...plain, path: "/data" }), /progress/);
+  for (let minute = 0; minute < 60; minute++) {
+    writtenBytes += 2 ** 20;
+    await clock.advance(60_000);
+  }
+  assert.equal(isKilled, false);
+  await clock.advance(120_000);
+  await givenUp;
+  assert.equal(isKilled, true);
 });

@@ -1,7 +1,7 @@
 /** Attaches, grows and detaches volumes while the guest runs. QEMU knows which it has, also after a restart of the daemon. */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
-import { withDeadline } from "#base/waiting.ts";
+import { pause } from "#base/waiting.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
 import type { VolumeDisk } from "../rules/vm-volumes.ts";
 import type { GuestChannel } from "#runtime/guest-channel.ts";
@@ -29,12 +29,14 @@ export interface MachineVolumes {
   slotOf(disk: VmDisk): number;
   /** 0: a daemon ended halfway. Undefined: the machine has nothing of it. */
   pluggedBytes(disk: VolumeDisk): Promise<number | undefined>;
+  /** Counts what the guest has written to the disk since it was plugged in. */
+  writtenBytes(disk: VmDisk): Promise<number>;
   plug(disk: VolumeDisk): Promise<void>;
   unplug(disk: VolumeDisk): Promise<void>;
 }
 
 const UNPLUG = { attempts: 100, pauseMs: 50 };
-/** Growing a large file system takes a while. */
+/** The guest may take any time while it writes to the disk, because it copies the folder that a new one hides. */
 const GUEST_TIMEOUT_MS = 120_000;
 const MAXIMUM_MESSAGE_LENGTH = 300;
 const NOT_FOUND_EXIT_CODE = 127;
@@ -101,6 +103,10 @@ export function createMachineVolumes(launched: InstanceNote, execute: Execute, c
       const sizeBytes = await nodeBytes(disk);
       return sizeBytes === undefined || (await hasDevice(nodeOfDisk(disk.name))) ? sizeBytes : 0;
     },
+    async writtenBytes({ name }) {
+      const devices = await query(execute, "query-blockstats");
+      return devices.find(({ qdev }) => qdev === nodeOfDisk(name))?.stats?.wr_bytes ?? 0;
+    },
     async plug(disk) {
       const { plan } = launched.machine;
       const { name, sizeBytes: size } = disk;
@@ -126,6 +132,23 @@ export function createMachineVolumes(launched: InstanceNote, execute: Execute, c
   };
 }
 
+/** Aborts the work when `readProgress` has not changed for a whole timeout. The next attempt would begin a copy again. */
+async function whileProgressing(
+  clock: Clock,
+  readProgress: () => Promise<number>,
+  work: (signal: AbortSignal) => Promise<void>,
+): Promise<void> {
+  const [stalled, done] = [new AbortController(), new AbortController()];
+  async function watch(): Promise<void> {
+    for (let before = 0; await pause(clock, GUEST_TIMEOUT_MS, done.signal);) {
+      const now = await readProgress().catch(() => before);
+      if (now === before) return stalled.abort(new Error(`it has made no progress for ${GUEST_TIMEOUT_MS} ms`));
+      before = now;
+    }
+  }
+  await Promise.all([watch(), work(stalled.signal).finally(() => done.abort())]);
+}
+
 /**
  * Runs `images/demo/disks` in the guest. Other guests find disks without a path themselves.
  * @throws BlixardError GUEST_*, DISK_NOT_GROWN
@@ -141,7 +164,8 @@ export async function tellGuest(
   const guard = isOptional && verb === "remove" ? ["/bin/sh", "-c", UNLESS_IN_USE, disk.name] : [];
   const command = { argv: [...guard, "/bin/blixard-disks", verb, word], isOutsideContainer: true };
   try {
-    await withDeadline(clock, GUEST_TIMEOUT_MS, undefined, async (signal) => {
+    const readProgress = () => volumes.writtenBytes(disk);
+    await whileProgressing(clock, readProgress, async (signal) => {
       using program = await guest.run(command, signal);
       program.stdin.end();
       program.stdout.resume();
