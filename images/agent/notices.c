@@ -1,5 +1,5 @@
-// What the node should tell the VM's users: that the kernel has killed a process for lack of memory, or that a program
-// was started again. The kernel's log keeps both until the node asks.
+// What the node should tell the VM's users: that the kernel has killed a process for lack of memory, that a program
+// was started again, or that the root cannot grow. The kernel's log keeps these until the node asks.
 
 #include "agent.h"
 

@@ -418,7 +418,7 @@ export type MachineEvent =
   /** `boot`: the guest has booted, but has ended before it was ready. */
   | { readonly kind: "exited"; readonly exit: VmExit; readonly boot?: GuestBoot };
 
-/** The guest has killed a process for lack of memory, or starts one of several programs again. */
+/** The guest has killed a process for lack of memory, starts one of several programs again, or cannot grow its root. */
 export interface GuestNotice {
   readonly message: string;
   /** One of several programs has failed. This is a clause such as "worker ended with exit code 1". */

@@ -40,6 +40,17 @@ const promises: Readonly<Record<string, (node: TestNode) => Promise<void>>> = {
     assert.doesNotMatch(await vm.output(), /next step/);
   },
 
+  async "runs on a root disk whose file system cannot grow, and its VM says so"(node) {
+    const settings = ["--user", "root", "--root", "persistent", "--disk-size", "2GiB"];
+    const vm = await ContainerVm.create(node, "damaged", settings, `trap exit TERM; ${IDLE}`);
+    await vm.shell("echo test >/sys/fs/ext4/vda/trigger_fs_error");
+    await node.json(["vm", "update", "damaged", "--disk-size", "2100MiB"]);
+    await node.json(["vm", "restart", "damaged", "--wait"]);
+    const warning = /The file system of the root disk cannot grow: it has errors/;
+    await waitFor("the VM has a warning", async () => warning.test((await node.cli(["vm", "get", "damaged"])).stdout));
+    await vm.stop();
+  },
+
   async "gets its settings, and those that it leaves behind get the stop signal"(node) {
     await node.json(["secret", "create", "key", "--generate"]);
     const settings = [

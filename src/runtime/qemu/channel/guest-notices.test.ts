@@ -11,3 +11,9 @@ test("a program that the guest starts again has failed, unless it has ended with
   });
   assert.equal(failureOf("Out of memory: Killed process 7 (sort) total-vm:1kB"), undefined);
 });
+
+test("a root disk whose file system cannot grow is a warning with the guest's reason", () => {
+  assert.deepEqual(parseNotice("blixard: root-not-grown it has errors, which e2fsck must repair", 2 ** 28), {
+    message: "The file system of the root disk cannot grow: it has errors, which e2fsck must repair.",
+  });
+});

@@ -14,6 +14,8 @@ const NOTICE_INTERVAL_MS = 500;
 const MEMORY_KILL = /^Out of memory: Killed process \d+ \(([ -~]{1,64}?)\) total-vm/;
 /** `images/demo/container` writes it. */
 const RESTART = /^blixard: restart ([a-z0-9-]{1,63}) (\d{1,5})$/;
+/** `images/demo/roots` writes it. */
+const ROOT_NOT_GROWN = /^blixard: root-not-grown ([ -~]{1,100})$/;
 
 /** Resolves when the session has ended, or at once if the agent is too old to have notices. */
 export async function followNotices(
@@ -37,6 +39,8 @@ export function parseNotice(line: string, memoryBytes: number): GuestNotice | un
     return {
       message: `The guest ran out of memory, and its kernel killed "${victim}". ${adviceOnMemory(memoryBytes)}.`,
     };
+  const why = ROOT_NOT_GROWN.exec(line)?.[1];
+  if (why !== undefined) return { message: `The file system of the root disk cannot grow: ${why}.` };
   const [, program, status = ""] = RESTART.exec(line) ?? [];
   if (program === undefined) return undefined;
   const exit = parseWaitStatus([status]);
