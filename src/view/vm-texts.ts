@@ -11,7 +11,7 @@ import {
   type VmVolume,
 } from "#gen/api/blixard/v1/vm_pb.ts";
 import { DEFAULT_PROJECT, projectOption, projectOrDefault, withCommandsIn } from "#model/project.ts";
-import { bootTimeoutOf, stopTimeoutOf } from "#model/vm/guest-timeouts.ts";
+import { bootTimeoutOf, stopTimeoutOf, USUAL_GRACE_PERIOD_MS } from "#model/vm/guest-timeouts.ts";
 import { approximateSize, formatDuration } from "#base/quantity.ts";
 import { quoteForShell } from "#base/shell-words.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
@@ -217,12 +217,15 @@ function appliedTexts(vm: Vm, spec: VmSpec): Partial<Record<VmFieldName, string>
     if (!status?.accelerator && usual !== emulated) return `${usual}, or ${emulated} without KVM (default)`;
     return `${status?.accelerator === "tcg" ? emulated : usual} (default)`;
   };
+  const gracePeriod = vm.hasGracePeriod
+    ? `${formatDuration(USUAL_GRACE_PERIOD_MS)} for its program; the guest gets `
+    : "";
   const { machine } = status ?? {};
   return {
     ...(machine && { machine: machine.machineType, cpu: cpuText(spec.cpu, machine.cpu) }),
     ...(spec.lifetimeMs > 0 && { lifetimeMs: lifetimeText(vm, spec) }),
     ...(spec.bootTimeoutMs === 0 && { bootTimeoutMs: defaultText(bootTimeoutOf) }),
-    ...(spec.stopTimeoutMs === 0 && { stopTimeoutMs: defaultText(stopTimeoutOf) }),
+    ...(spec.stopTimeoutMs === 0 && { stopTimeoutMs: `${gracePeriod}${defaultText(stopTimeoutOf)}` }),
     ...(vm.volumes.length > 0 && { volumes: vm.volumes.map(volumeText).join(", ") }),
     ...(effectiveDiskCopies > spec.diskCopies && { diskCopies: `${effectiveDiskCopies} (because of its volumes)` }),
     ...(vm.needsItsDisks && { onNodeLoss: "hold" }),

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { CONTAINER_WORKLOAD, WITH_PROGRAMS } from "#model/image/image.ts";
-import { applied, createApplyScene, refused } from "#test/support/apply-scene.ts";
+import { applied, createApplyScene, refused, vmTable } from "#test/support/apply-scene.ts";
 import { anImage } from "#test/support/store-fixtures.ts";
 
 const changes = { vm: /programs/, group: /image jobs of program worker has a new version/, job: /^~ job shop$/m };
@@ -45,3 +45,12 @@ environment = { QUEUE = "mail", KEY = "\${env:KEY}" }\n`;
     assert.equal((await scene.diff(text)).exitCode, 0);
   });
 }
+
+test("vm get shows the time that the program of a container image gets to end", async (t) => {
+  const scene = await createApplyScene(t);
+  await applied(scene, vmTable("app") + vmTable("db", 'stop_timeout = "2m"') + vmTable("system", 'image = "v1"'));
+  const shown = async (name: string) => /^Stop timeout +(.*)$/m.exec(await scene.succeed("vm", "get", name))?.[1];
+  assert.equal(await shown("app"), "10s for its program; the guest gets 15s (default)");
+  assert.equal(await shown("db"), "2m");
+  assert.equal(await shown("system"), "2m, or 10m without KVM (default)");
+});

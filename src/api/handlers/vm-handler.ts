@@ -4,6 +4,8 @@ import type { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { volumesOf } from "#disks/rules/vm-volumes.ts";
 import { summarizeBackups } from "#control/backup/explain-backups.ts";
 import { type ChangeKind, refuseWhileRestored } from "#control/vm/operation-legality.ts";
+import { findImageVersion } from "#model/image/image-versions.ts";
+import { imageOfVm, supportsPrograms } from "#model/image/image.ts";
 import { callerWithFile, parseOrigin } from "#model/applied.ts";
 import { parseOperationId, parseSnapshotName } from "#model/names.ts";
 import { createTurns, flatMapInTurns } from "#base/turns.ts";
@@ -38,7 +40,7 @@ type VmMethods = Partial<ServiceImpl<typeof VmService>>;
 
 export function createVmHandler(ports: ServerPorts): ServiceImpl<typeof VmService> {
   const { admission, placements } = ports;
-  const reply = async (changed: Promise<Vm>) => ({ vm: vmToMessage(asShown(ports, await changed)) });
+  const reply = async (changed: Promise<Vm>) => ({ vm: inDetail(ports, await changed) });
 
   const change =
     (kind: ChangeKind) =>
@@ -93,6 +95,11 @@ function asShown({ cache, clock }: ServerPorts, vm: Vm): ShownVm {
   return { ...shown, expireTimeMs: endOfLifetime(view, vm) };
 }
 
+function inDetail(ports: ServerPorts, vm: Vm) {
+  const image = findImageVersion(ports.cache.snapshot(), imageOfVm(vm.intent), vm.intent.imageDigest);
+  return { ...vmToMessage(asShown(ports, vm)), hasGracePeriod: image !== undefined && supportsPrograms(image) };
+}
+
 /** The cache answers these methods. */
 function createVmReads(ports: ServerPorts) {
   const { trash, cache, clock } = ports;
@@ -123,7 +130,7 @@ function createVmReads(ports: ServerPorts) {
     getVm(request) {
       const vm = find(request);
       return {
-        vm: { ...vmToMessage(asShown(ports, vm)), backups: summarizeBackups(cache.snapshot().backups, vm.intent) },
+        vm: { ...inDetail(ports, vm), backups: summarizeBackups(cache.snapshot().backups, vm.intent) },
       };
     },
     async listVms(request, { signal, values }) {
@@ -141,9 +148,10 @@ function createVmReads(ports: ServerPorts) {
       const filter = parseVmFilter(request, principalOf(context.values), cache.snapshot());
       const onlyVmId = request.vm === undefined ? undefined : find({ ...request, vm: request.vm }).intent.id;
       const matches = (vm: Vm): boolean => (onlyVmId === undefined || vm.intent.id === onlyVmId) && filter.matches(vm);
-      const toMessage = onlyVmId === undefined ? listedVmToMessage : vmToMessage;
+      const toMessage = (vm: Vm) =>
+        onlyVmId === undefined ? listedVmToMessage(asShown(ports, vm)) : inDetail(ports, vm);
       for await (const event of watchVms(cache, matches, context.signal)) {
-        yield { event: event.case === "changed" ? { ...event, value: toMessage(asShown(ports, event.value)) } : event };
+        yield { event: event.case === "changed" ? { ...event, value: toMessage(event.value) } : event };
         // IDs are never reused, so there will be no more changes.
         if (onlyVmId !== undefined && cache.snapshot().vm(onlyVmId) === undefined) return;
       }
