@@ -21,7 +21,7 @@ function isPlain({ kind, project }: ObjectName): boolean {
 }
 
 /** `VM web` */
-export function titleOfObject({ kind, name }: ObjectName): string {
+export function titleOfObject({ kind, name }: Pick<ObjectName, "kind" | "name">): string {
   return `${titleOf(kind)} ${name}`;
 }
 

@@ -75,6 +75,7 @@ export function jobStateText({ state }: BackupJob): string {
 const ACTIVITIES: Readonly<Record<BackupJobKind, string>> = {
   backup: "backing up",
   restore: "restoring",
+  fill: "filling",
   verify: "verifying",
   test: "testing",
   delete: "deleting a backup",

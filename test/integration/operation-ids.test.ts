@@ -32,7 +32,7 @@ import { file_blixard_v1_trash, TrashService } from "#gen/api/blixard/v1/trash_p
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { noMachines, startApi } from "#test/support/api-server.ts";
 import { aKernel } from "#test/support/image-files.ts";
-import { theBackup } from "#test/support/no-backups.ts";
+import { archiveWithVolume, type BackupFixtureOptions, noArchive, theBackup } from "#test/support/no-backups.ts";
 import { anImage, aRegistration, aReportOrder, aSavedMachine, aSpec, aStatus } from "#test/support/store-fixtures.ts";
 import {
   type Caller,
@@ -45,14 +45,8 @@ import {
 
 const services = [
   ...[file_blixard_v1_access, file_blixard_v1_cluster, file_blixard_v1_explain, file_blixard_v1_image],
-  ...[
-    file_blixard_v1_backup,
-    file_blixard_v1_node,
-    file_blixard_v1_trash,
-    file_blixard_v1_telemetry,
-    file_blixard_v1_template,
-    file_blixard_v1_vm,
-  ],
+  ...[file_blixard_v1_backup, file_blixard_v1_node, file_blixard_v1_trash, file_blixard_v1_telemetry],
+  ...[file_blixard_v1_template, file_blixard_v1_vm],
 ].flatMap((file) => file.services);
 
 /** Methods in the audit log that need no operation ID. */
@@ -69,7 +63,7 @@ const exceptions: Readonly<Record<string, string>> = {
   ConnectVmSsh: "a conversation cannot be had twice",
 };
 
-interface Change {
+interface Change extends Pick<BackupFixtureOptions, "archive"> {
   /** Creates what the method needs. */
   readonly before?: (caller: Caller) => Promise<unknown>;
   readonly call: (caller: Caller, operationId: string) => Promise<unknown>;
@@ -127,6 +121,10 @@ const backup = { name: theBackup.id };
 const changes: Readonly<Record<string, Change>> = {
   CreateBackup: backupJob((backups, operationId) => backups.createBackup({ vm: "web", operationId })),
   RestoreBackup: backupJob((backups, operationId) => backups.restoreBackup({ backup, operationId })),
+  FillVolumes: {
+    ...backupJob((backups, operationId) => backups.fillVolumes({ volumes: [{ volume: "data", backup }], operationId })),
+    archive: archiveWithVolume,
+  },
   VerifyBackup: backupJob((backups, operationId) => backups.verifyBackup({ backup, operationId })),
   DeleteBackup: backupJob((backups, operationId) => backups.deleteBackup({ ...backup, operationId })),
   PruneBackups: backupJob((backups, operationId) => backups.pruneBackups({ operationId })),
@@ -400,8 +398,8 @@ async function snapshotOfWeb(caller: Caller): Promise<void> {
   await caller.client(VmService).createVmSnapshot({ vm: "web", name: "a" });
 }
 
-async function start(context: TestContext): Promise<Caller> {
-  const api = await startApi(context, { trust: true, machines: await savableMachines() });
+async function start(context: TestContext, { archive = noArchive }: Pick<Change, "archive"> = {}): Promise<Caller> {
+  const api = await startApi(context, { trust: true, archive, machines: await savableMachines() });
   const createConnection = () => connect(api.addresses.unix);
   const sessionManager = new Http2SessionManager("http://localhost", {}, { createConnection });
   const transport = createGrpcTransport({ baseUrl: "http://localhost", sessionManager });
@@ -474,7 +472,7 @@ function testRetry(method: DescMethod, name: string): void {
     assert.ok(takesOperationId(method), "the request has no operation id");
     const change = changes[name];
     assert.ok(change !== undefined, "this method is missing in the table of this test");
-    const caller = await start(context);
+    const caller = await start(context, change);
     await change.before?.(caller);
     const first = await change.call(caller, "once");
     await change.meanwhile?.(caller);

@@ -140,15 +140,12 @@ test("staging comes from the file of production, and gets its data and its passw
   const again = await withCredential(both, fill);
   assert.match(again, /^exit 0\nwarning: there is no backup of "extra"/);
   assert.match(again, /--keep-secret: db-password\.\nMeanwhile, these stop: VM db\./, "both have the same password");
-  assert.match(
-    again,
-    /is killed.*\n {2}blixard volume attach pgdata:\/data db --project staging\n {2}blixard vm start db/,
-  );
+  assert.match(again, /Job \S+ does that, also if this command ends/);
 
   // Only the restore itself notices that the new volume does not fit beside the old ones.
   const filled = await get("volume get pgdata");
   await admin("project update staging --max-disk 130MiB");
-  assert.match(await withCredential(both, fill), /^exit 1\n.*db: stopping.*QUOTA_EXCEEDED/s);
+  assert.match(await withCredential(both, fill), /^exit 1\n.*these stop: VM db.*QUOTA_EXCEEDED/s);
   assert.equal((await get("volume get pgdata")).metadata.id, filled.metadata.id, "a failed restore replaces nothing");
   assert.partialDeepStrictEqual(await get("vm get db"), {
     vm: { spec: { volumes: ["pgdata:/data"] }, status: { state: "VM_STATE_RUNNING" } },

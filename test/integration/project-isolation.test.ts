@@ -182,6 +182,7 @@ const table = new Map<string, Requests | typeof DENIED>([
     { backup: { name: theBackup.id } },
     { backup: { name: theBackup.vmName, target: objects.get("backup-target") } },
   ]),
+  ["BackupService/FillVolumes", () => [{ volumes: [{ volume: "data", backup: { name: theBackup.id } }] }]],
   ["BackupService/DeleteBackup", () => [{ name: theBackup.id }]],
   ...withNames("BackupService", "PruneBackups ClearBackupTarget", ({ objects }) => [
     { name: objects.get("backup-target") },

@@ -43,6 +43,12 @@ export const noArchive: Archive = {
   removeIfEmpty: async () => ({ isRemoved: false }),
 };
 
+/** In it, `theBackup` is that of the volume `data`. */
+export const archiveWithVolume: Archive = {
+  ...noArchive,
+  get: async () => ({ ...theBackup, settings: '{"volumes": [{"name": "data", "sizeBytes": "1048576"}]}' }),
+};
+
 export interface BackupFixtureOptions {
   /** Default: no target is touched. */
   readonly archive?: Archive;

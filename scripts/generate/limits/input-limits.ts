@@ -13,6 +13,7 @@ import { historyLimits } from "#control/apply/run/plan-history.ts";
 import { STALL_LIMIT_MS } from "#control/apply/run/plan-next.ts";
 import { MAXIMUM_BACKUPS } from "#control/backup/backup-catalog.ts";
 import { MAXIMUM_ACTIVE_JOBS } from "#control/backup/backup-requests.ts";
+import { fillLimits } from "#control/backup/plan-fill.ts";
 import { MAXIMUM_MEMBERS } from "#control/judge/gather-evidence.ts";
 import { MAXIMUM_LEAVING_VMS } from "#control/moves/plan-drain.ts";
 import { problemLimits } from "#control/problems/plan-problems.ts";
@@ -168,6 +169,8 @@ export const inputLimits: readonly Table[] = [
       ],
       ["listed backups of a target", MAXIMUM_BACKUPS],
       ["unfinished backup jobs of a project's users", MAXIMUM_ACTIVE_JOBS],
+      ["volumes of one `volume fill`", fillLimits.volumes],
+      ["VMs and groups that it stops", fillLimits.users],
     ],
   },
   {

@@ -5,10 +5,11 @@ import {
   type BackupJob,
   type BackupReference,
   BackupReferenceSchema,
+  type FillVolumesRequest,
 } from "#gen/api/blixard/v1/backup_pb.ts";
 import { backupAdmit } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
-import { type BackupJobKind, hasEnded, isOfVolume, nextSequence } from "#kinds/declared/backup/backup-records.ts";
+import { type BackupJobKind, isDecided, isOfVolume, nextSequence } from "#kinds/declared/backup/backup-records.ts";
 import { accessOf } from "#kinds/declared/backup/backup-target.ts";
 import { statusOfVolume, userOf } from "#kinds/declared/volume.ts";
 import { requireRight, requireRole } from "#model/access/principal.ts";
@@ -30,18 +31,22 @@ import { type BackupFinder, createFinder } from "./backup-finder.ts";
 import { findVolume } from "./detached-volumes.ts";
 import { findNamedVolume, findTarget, findVmWithDisks, listUnreadable } from "./find-backup.ts";
 import { subjectOfVm, subjectOfVolume } from "./plan-backup.ts";
+import { planFill } from "./plan-fill.ts";
 import { planRequestedRestore, type RestoreOptions } from "./plan-requested-restore.ts";
 import { hasNoVm, readSettings, testOf } from "./plan-restore.ts";
 import { failureOf } from "./run-job.ts";
 
 type InProject = Request & { readonly project: string; readonly signal: AbortSignal };
 type WithBackup = InProject & { readonly backup?: BackupReference | undefined };
+type FillRequest = InProject & Pick<FillVolumesRequest, "volumes" | "sourceProject" | "keptSecrets" | "preview">;
 
 /** Every method throws BlixardError INVALID_ARGUMENT, OBJECT_NOT_FOUND, BACKUP_*, OPERATION_ID_REUSED, STORE_*. */
 export interface BackupRequests {
   create(request: InProject & { readonly vm: string; readonly target: string }): Promise<BackupJob>;
   /** @throws BlixardError also as `checkRestore` and `planNames` */
   restore(request: WithBackup & RestoreOptions): Promise<BackupJob>;
+  /** @throws BlixardError also as `planFill` */
+  fillVolumes(request: FillRequest): Promise<BackupJob>;
   verify(request: WithBackup & { readonly boot: boolean }): Promise<BackupJob>;
   delete(request: InProject & { readonly name: string; readonly target: string }): Promise<BackupJob>;
   prune(request: InProject & { readonly name: string }): Promise<BackupJob>;
@@ -79,6 +84,7 @@ export function createBackupRequests(options: BackupRequestsOptions): BackupRequ
         return { ...subject, target: metadata.name, targetId: metadata.id };
       }),
     restore: (request) => restore(options, finder, request),
+    fillVolumes: (request) => fill(options, finder, request),
     verify: (request) =>
       submit(options, request.boot ? "test" : "verify", request, contentOf(request), async (jobId) => {
         const backup = await find(request);
@@ -121,9 +127,7 @@ export function createBackupRequests(options: BackupRequestsOptions): BackupRequ
             if (current?.project !== project) throw jobNotFound(name, project);
             if (current.policy !== "" && request.principal !== undefined)
               requireRight(request.principal, "delete-backups", "name", "cancel the jobs of a backup policy");
-            const isDecided =
-              hasEnded(current) || current.failure !== undefined || current.restore?.isComplete === true;
-            return isDecided ? current : { ...current, failure };
+            return isDecided(current) ? current : { ...current, failure };
           };
           return repository.request({ what: `cancel job ${name}`, operation, jobId: name }, plan, { signal });
         },
@@ -178,8 +182,22 @@ async function restore(
   return submit(options, "restore", request, content, plan, complete);
 }
 
+async function fill(options: BackupRequestsOptions, finder: BackupFinder, request: FillRequest): Promise<BackupJob> {
+  const { cache } = options;
+  const { project, keptSecrets, signal } = request;
+  const source = chooseSource(cache.snapshot(), request);
+  const sourceProject = source === project ? "" : source;
+  const plan = (id: string) => planFill({ cache, finder, project, sourceProject, keptSecrets, signal }, id, request);
+  if (request.preview) return newJob({ ...(await plan("")), project, kind: "fill" });
+  const volumes = request.volumes.map(({ volume, backup }) => JSON.stringify([volume, contentOf({ backup })]));
+  return submit(options, "fill", request, { volumes, keptSecrets, sourceProject }, plan);
+}
+
 /** An operator of a project can read its data and secrets anyway, so this role also allows a copy of them. */
-function chooseSource(view: StoreView, { project, sourceProject, principal }: InProject & RestoreOptions): string {
+function chooseSource(
+  view: StoreView,
+  { project, sourceProject, principal }: InProject & Pick<RestoreOptions, "sourceProject">,
+): string {
   if (sourceProject === "") return project;
   const source = parseProjectName(sourceProject, "sourceProject");
   if (principal !== undefined) requireRole(principal, "operator", source);
@@ -236,7 +254,7 @@ function planSubject(view: StoreView, name: string, project: string): JobFields 
   return subjectOfVm(intent);
 }
 
-function contentOf({ backup }: WithBackup): object {
+function contentOf({ backup }: Pick<WithBackup, "backup">): object {
   return { backup: backup?.name, target: backup?.target, timeMs: timeFromMessage(backup?.time) };
 }
 

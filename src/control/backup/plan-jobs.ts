@@ -115,6 +115,9 @@ function needsOf(view: KindView, kind: BackupJobKind, job: BackupJob): Readonly<
     }
     case "restore":
       return { restores: jobLimits.restores };
+    // It only waits for its restores, and must not take their room.
+    case "fill":
+      return {};
     case "test":
       return { tests: jobLimits.tests };
     case "verify":

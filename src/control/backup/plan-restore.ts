@@ -193,10 +193,13 @@ function seal({ network, readyPort, hostname, cpu }: VmSpecValues, originalName:
 }
 
 /** Returns undefined for a test, whose settings need no right. */
-export function principalOf({ kind, created, restore }: RestoreJob): Principal | undefined {
-  if (kind === "test") return undefined;
+export function principalOf(job: RestoreJob): Principal | undefined {
+  return job.kind === "test" ? undefined : principalWithRights(job, job.restore.rights);
+}
+
+export function principalWithRights({ created }: BackupJob, rights: readonly string[]): Principal {
   const name = (created?.caller ?? "").replace(/^user /, "");
-  return { kind: "user", name, role: undefined, rights: allRights.filter((right) => restore.rights.includes(right)) };
+  return { kind: "user", name, role: undefined, rights: allRights.filter((right) => rights.includes(right)) };
 }
 
 /**

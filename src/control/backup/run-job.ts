@@ -32,6 +32,7 @@ import { planBackup } from "./plan-backup.ts";
 import { testOf } from "./plan-restore.ts";
 import { describeOmittedSecrets } from "./plan-secrets.ts";
 import { bringBackReplaced, mayHaveNewData } from "./restored-volumes.ts";
+import { abandonFill, fillVolumes } from "./run-fill.ts";
 import { mayBeComplete, removeRestored, restoreBackup, testBackup, waitsForUser } from "./run-restore.ts";
 
 /** These say nothing about the job, which goes on when the store works again. */
@@ -53,6 +54,7 @@ const WHY_KEPT =
 const steps: Readonly<Record<BackupJobKind, (run: JobRun) => Promise<void>>> = {
   backup: backUp,
   restore: restoreBackup,
+  fill: fillVolumes,
   verify: verifyData,
   async test(run) {
     const { message, backup } = await testBackup(run);
@@ -130,7 +132,8 @@ async function recordFailure(run: JobRun, error: unknown): Promise<void> {
     return { ...listed, bootCheck: { ...check, advisory: run.job.policy === "" && !hasFailed } };
   };
   const isVerdict = code === "BACKUP_DAMAGED" || code === "BACKUP_ARCHIVED" || code === "VM_FAILED";
-  const backup: JobChange["backup"] = isVerdict ? (listed) => listed && judge(listed) : undefined;
+  const backup: JobChange["backup"] =
+    isVerdict && run.job.backupId !== "" ? (listed) => listed && judge(listed) : undefined;
   await changeJob(run, { job: (job) => ({ ...job, failure: job.failure ?? failureOf(error) }), backup });
 }
 
@@ -139,7 +142,7 @@ async function endAsFailed(run: JobRun): Promise<void> {
   // An earlier leader may have left the transfer running. The job must also end if its node is away or removed.
   if (kind === "backup" && nodeId !== "") await succeeds(Promise.try(() => run.nodes(nodeId).stopTransfer(id)));
   if (run.job.restore !== undefined) await removeRestored(run);
-  const leftovers = await bringBackReplaced(run);
+  const leftovers = await (kind === "fill" ? abandonFill(run) : bringBackReplaced(run));
   // A restore does not succeed if its VM disappears at the last moment.
   const failure =
     run.job.failure ?? failureOf(new BlixardError("VM_NOT_FOUND", "the VM was deleted while the job ran"));

@@ -51,6 +51,7 @@ groups:
           members:
             - { id: backup, value: backup, brief: It backs up a VM., stability: development }
             - { id: restore, value: restore, brief: It creates a VM from a backup., stability: development }
+            - { id: fill, value: fill, brief: It stops the users of volumes while it restores those., stability: development }
             - { id: verify, value: verify, brief: It reads all data of a backup., stability: development }
             - { id: test, value: test, brief: It boots a copy of the VM in a sealed network., stability: development }
             - { id: delete, value: delete, brief: It deletes a backup., stability: development }

@@ -68,6 +68,9 @@ export const backupOperations: readonly Operation[] = [
     replaceVolumes: random.chance(0.4),
     replaceSecrets: random.chance(0.3),
   })),
+  aboutBackup(method.fillVolumes, 2, (_scene, backup) => ({
+    volumes: volumesIn(backup).map((volume) => ({ volume, backup: { name: backup.id } })),
+  })),
   aboutBackup(method.verifyBackup, 1, ({ random }, { id }) => ({ backup: { name: id }, boot: random.chance(0.6) })),
   aboutBackup(method.getBackup, 0.3, (_scene, { id }) => ({ backup: { name: id } })),
   aboutBackup(method.deleteBackup, 0.5, (_scene, { id }) => ({ name: id })),

@@ -18,6 +18,7 @@ export function createBackupHandler(ports: ServerPorts): ServiceImpl<typeof Back
   return {
     createBackup: (request, context) => backups.create({ ...request, ...requestOf(request, context) }),
     restoreBackup: (request, context) => backups.restore({ ...request, ...requestOf(request, context) }),
+    fillVolumes: (request, context) => backups.fillVolumes({ ...request, ...requestOf(request, context) }),
     verifyBackup: (request, context) => backups.verify({ ...request, ...requestOf(request, context) }),
     deleteBackup: (request, context) => backups.delete({ ...request, ...requestOf(request, context) }),
     pruneBackups: (request, context) => backups.prune({ ...request, ...requestOf(request, context) }),

@@ -1,24 +1,25 @@
 /**
- * `blixard volume fill`. Each volume gets an ordinary restore, so one that fails keeps its data.
+ * `blixard volume fill`. The leader does the work, so the command can end at any time.
  *
- *   preview all restores ─► ask ─► stop what uses the volumes or the secrets ─► restore each ─► start it again
+ *   choose the backups ─► ask ─► store the job ─► watch
  */
-import { type BackupJob, BackupService, ListBackupJobsResponseSchema } from "#gen/api/blixard/v1/backup_pb.ts";
+import { type BackupFill, type BackupJob, BackupJobSchema, BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { VolumeService } from "#gen/api/blixard/v1/volume_pb.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError } from "#base/errors.ts";
+import { succeeds } from "#base/waiting.ts";
+import { titleOfObject } from "#kinds/object-errors.ts";
 import { minuteText } from "#wire/common-codec.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import { pagesOf } from "../../client/node-connection.ts";
 import { defineCommand, type OptionValues } from "../../command.ts";
 import { confirm, deletionOptions } from "../../confirm.ts";
 import type { CommandContext } from "../../context.ts";
-import { WaitTimeoutError } from "../../failure.ts";
 import { nodeOptions } from "../../node-options.ts";
+import { printable } from "../../output/text.ts";
 import { startLimit, waitForAnswer, waitOptions } from "../../wait.ts";
 import { choiceOptions, referenceOf, sourceOptions } from "../backup/backup-options.ts";
 import { followJob } from "../backup/jobs.ts";
-import { findUsers, type User } from "./fill-users.ts";
 
 const fillOptions = {
   ...sourceOptions,
@@ -40,7 +41,7 @@ interface Fill {
 export const volumeFill = defineCommand({
   summary: "Gives volumes the data of the newest backups, also those of another project.",
   description:
-    "Each volume gets the newest backup of a volume with its name, and the project gets the secrets in that backup. VMs and groups that use either are stopped meanwhile, and the command waits until they run again. The earlier data and values go to the trash. On a terminal, it asks first. If you interrupt it, it prints the commands that start them.",
+    "Each volume gets the newest backup of a volume with its name, and the project gets the secrets in that backup. VMs and groups that use either are stopped meanwhile, and the command waits until they run again. The earlier data and values go to the trash. On a terminal, it asks first. The cluster does the work, also if the command ends. `backup job cancel` stops it, and starts everything again.",
   arguments: {
     volumes: {
       description: "Names of the volumes (default: all of the project, or if it has none, all of the other one).",
@@ -56,13 +57,23 @@ export const volumeFill = defineCommand({
   },
   async run(context, { volumes: named }, options) {
     const fills = await planFills(context, named, options);
-    const volumes = fills.map(({ volume }) => volume);
-    const secrets = [...new Set(fills.flatMap(({ preview }) => preview.restore?.replacedSecrets ?? []))];
-    const users = await findUsers(context, { volumes, secrets, timeoutMs: options.timeout });
+    const backups = context.node.client(BackupService);
+    const request = {
+      volumes: fills.map(({ volume, preview }) => ({
+        volume,
+        backup: { name: preview.backupId, target: preview.target },
+      })),
+      sourceProject: options.from ?? "",
+      keptSecrets: options.keepSecret,
+    };
+    const send = (more: { readonly preview: true } | { readonly operationId: string }) =>
+      waitForAnswer(context, "the fill", (call) => backups.fillVolumes({ ...request, ...more }, call));
+    const { users = [], replacedSecrets: secrets = [] } = (await send({ preview: true })).fill ?? {};
+    const titles = users.map(titleOfObject);
     const lines = [
       ...(await Promise.all(fills.map((fill) => describeFill(context, fill)))),
       ...describeSecrets(fills, secrets),
-      ...(users.length === 0 ? [] : [`Meanwhile, these stop: ${users.map(({ title }) => title).join(", ")}.`]),
+      ...(users.length === 0 ? [] : [`Meanwhile, these stop: ${titles.join(", ")}.`]),
     ];
     await context.printer.note(...lines);
     await confirm(
@@ -70,16 +81,18 @@ export const volumeFill = defineCommand({
       "What is replaced stays in the trash for a day.",
       options.yes || !context.io.stdin.isTerminal,
     );
-    const jobs = await whileStopped(context, fills[0]?.preview.project ?? "", users, () =>
-      restoreAll(context, fills, options),
-    );
-    const results = jobs.map(({ message }) => message);
-    await context.printer.outcome(ListBackupJobsResponseSchema, { jobs }, ...results);
+    const begun = await send({ operationId: context.io.randomHex(16) });
+    await context.printer.note(`Job ${begun.id} does that, also if this command ends.`);
+    const job = await followJob(context, startLimit(options.timeout), begun).catch(async (error: unknown) => {
+      if (!context.signal.aborted) await succeeds(printPartialResult(context, begun));
+      throw error;
+    });
+    await context.printer.outcome(BackupJobSchema, job, ...resultsOf(job.fill));
   },
 });
 
-function requestOf(volume: string, backupId: string, { from = "", keepSecret, target, at }: FillOptions) {
-  const backup = referenceOf(backupId, { target, at: backupId === "" ? at : undefined });
+function requestOf(volume: string, { from = "", keepSecret, target, at }: FillOptions) {
+  const backup = referenceOf("", { target, at });
   return { backup, volume, sourceProject: from, keptSecrets: keepSecret, replaceVolumes: true, replaceSecrets: true };
 }
 
@@ -89,7 +102,7 @@ async function planFills(context: CommandContext, named: readonly string[], opti
   const volumes = named.length > 0 ? [...new Set(named)] : await listVolumes(context, options.from);
   const answers: (Fill | BlixardError)[] = [];
   await forEachConcurrently(volumes.entries(), CONCURRENT_PREVIEWS, async ([index, volume]) => {
-    const request = { ...requestOf(volume, "", options), preview: true };
+    const request = { ...requestOf(volume, options), preview: true };
     try {
       const preview = await waitForAnswer(context, volume, (call) => backups.restoreBackup(request, call));
       answers[index] = { volume, preview };
@@ -137,64 +150,12 @@ function describeSecrets(fills: readonly Fill[], replaced: readonly string[]): r
   return all.size === 0 ? [] : [`These secrets come along, unless you give --keep-secret: ${names.join(", ")}.`];
 }
 
-async function restoreAll(context: CommandContext, fills: readonly Fill[], options: FillOptions): Promise<BackupJob[]> {
-  const backups = context.node.client(BackupService);
-  const limit = startLimit(options.timeout);
-  const jobs: BackupJob[] = [];
-  // Restores that run at the same time could not both replace one secret.
-  for (const { volume, preview } of fills) {
-    const request = { ...requestOf(volume, preview.backupId, options), operationId: context.io.randomHex(16) };
-    const begun = await waitForAnswer(context, volume, (call) => backups.restoreBackup(request, call));
-    const job = await followJob(context, limit, begun).catch(async (error: unknown) => {
-      await context.printer.note(...jobs.map(({ message }) => message));
-      throw error;
-    });
-    jobs.push(job);
-  }
-  return jobs;
+/** A job that has failed may have filled some volumes, and may have left users stopped. */
+async function printPartialResult({ node, printer }: CommandContext, { id, project }: BackupJob): Promise<void> {
+  for await (const { fill } of node.client(BackupService).watchBackupJob({ name: id, project }))
+    return printer.note(...resultsOf(fill), ...(fill?.problems ?? []).map(printable));
 }
 
-/** The users also start again after a failure, unless the work goes on without this command. */
-async function whileStopped<T>(
-  context: CommandContext,
-  project: string,
-  users: readonly User[],
-  work: () => Promise<T>,
-): Promise<T> {
-  const commandsOf = (some: readonly User[]): readonly string[] =>
-    some.flatMap((user) => user.commands).map((command) => `  ${command} --project ${project}`);
-  // Nothing else remembers the mounts and the counts, and a command that is killed can print nothing more.
-  if (users.length > 0)
-    await context.printer.note("If this command is killed, these start what it has stopped:", ...commandsOf(users));
-  const stopped: User[] = [];
-  let result: T;
-  try {
-    // A database stops after its clients, and starts before them.
-    for (const user of users.toReversed()) {
-      stopped.unshift(user);
-      await user.stop();
-    }
-    result = await work();
-  } catch (error) {
-    const goesOn = context.signal.aborted || error instanceof WaitTimeoutError;
-    const isStopped = goesOn || (await startAll(stopped)).length > 0;
-    const commands = commandsOf(stopped);
-    if (isStopped && commands.length > 0)
-      await context.printer.note(
-        "When `blixard backup job list` shows no running restore, start what was stopped:",
-        ...commands,
-      );
-    throw error;
-  }
-  const [failure] = await startAll(stopped);
-  if (failure === undefined) return result;
-  await context.printer.note("The volumes are filled, but not everything runs again.");
-  throw failure;
-}
-
-/** Resolves with the failures. One that does not start must not leave the others stopped. */
-async function startAll(users: readonly User[]): Promise<readonly unknown[]> {
-  const failures: unknown[] = [];
-  for (const user of users) await user.start().catch((error: unknown) => failures.push(error));
-  return failures;
+function resultsOf(fill: BackupFill | undefined): readonly string[] {
+  return fill?.volumes.flatMap(({ result }) => result || []) ?? [];
 }

@@ -15,7 +15,7 @@ import { isDiskName, MAXIMUM_DISKS } from "#model/vm/vm-disk.ts";
 import { timeFromMessage } from "#wire/common-codec.ts";
 import type { BackupView } from "../../backup-view.ts";
 
-const backupJobKinds = ["backup", "restore", "verify", "test", "delete", "prune"] as const;
+const backupJobKinds = ["backup", "restore", "fill", "verify", "test", "delete", "prune"] as const;
 export type BackupJobKind = (typeof backupJobKinds)[number];
 
 /** Undefined: it is a job of a newer release. */
@@ -24,12 +24,19 @@ export function kindOfJob(job: BackupJob): BackupJobKind | undefined {
 }
 
 /** Returns the project to which the job's target belongs. */
-export function projectOfTarget({ project, sourceProject }: BackupJob): string {
+export function projectOfTarget({ project, sourceProject }: Pick<BackupJob, "project" | "sourceProject">): string {
   return sourceProject || project;
 }
 
 export function hasEnded({ state }: BackupJob): boolean {
   return state === BackupJobState.SUCCEEDED || state === BackupJobState.FAILED;
+}
+
+/** A cancellation changes nothing any more. */
+export function isDecided(job: BackupJob): boolean {
+  return (
+    hasEnded(job) || job.failure !== undefined || job.restore?.isComplete === true || job.fill?.isStarting === true
+  );
 }
 
 type Sequenced = Backup | BackupJob;

@@ -19,7 +19,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/backup.proto.
  */
 export const file_blixard_v1_backup: GenFile = /*@__PURE__*/
-  fileDesc("ChdibGl4YXJkL3YxL2JhY2t1cC5wcm90bxIKYmxpeGFyZC52MSLQAwoGQmFja3VwEgoKAmlkGAEgASgJEg8KB3Byb2plY3QYAiABKAkSDgoGdGFyZ2V0GAMgASgJEhEKCXRhcmdldF9pZBgEIAEoCRIKCgJ2bRgFIAEoCRINCgV2bV9pZBgGIAEoCRIoCgR0aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZwb2xpY3kYCCABKAkSEgoKc2l6ZV9ieXRlcxgJIAEoBBIUCgxzdG9yZWRfYnl0ZXMYCiABKAQSDQoFZ3Vlc3QYCyABKAkSKwoKZGF0YV9jaGVjaxgMIAEoCzIXLmJsaXhhcmQudjEuQmFja3VwQ2hlY2sSKwoKYm9vdF9jaGVjaxgNIAEoCzIXLmJsaXhhcmQudjEuQmFja3VwQ2hlY2sSDwoHZm9yZWlnbhgOIAEoCBIZChFvcmlnaW5fY2x1c3Rlcl9pZBgPIAEoCRIWCg5vcmlnaW5fcHJvamVjdBgQIAEoCRIlCgVkaXNrcxgRIAMoCzIWLmJsaXhhcmQudjEuQmFja3VwRGlzaxIQCghzZXF1ZW5jZRgSIAEoBBIRCglwb2xpY3lfaWQYEyABKAkSDgoGc2VyaWVzGBQgASgJIi4KCkJhY2t1cERpc2sSDAoEbmFtZRgBIAEoCRISCgpzaXplX2J5dGVzGAIgASgEIjAKDVJlcXVlc3RlZERpc2sSDAoEbmFtZRgBIAEoCRIRCgl2b2x1bWVfaWQYAiABKAki8QQKCUJhY2t1cEpvYhIKCgJpZBgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEgwKBGtpbmQYAyABKAkSDgoGdGFyZ2V0GAQgASgJEhEKCXRhcmdldF9pZBgFIAEoCRIKCgJ2bRgGIAEoCRINCgV2bV9pZBgHIAEoCRIRCgliYWNrdXBfaWQYCCABKAkSDgoGcG9saWN5GAkgASgJEiMKB2NyZWF0ZWQYCiABKAsyEi5ibGl4YXJkLnYxLkNoYW5nZRIpCgVzdGF0ZRgLIAEoDjIaLmJsaXhhcmQudjEuQmFja3VwSm9iU3RhdGUSDwoHbWVzc2FnZRgMIAEoCRISCgpkb25lX2J5dGVzGA0gASgEEhMKC3RvdGFsX2J5dGVzGA4gASgEEg8KB25vZGVfaWQYDyABKAkSEAoIYXR0ZW1wdHMYECABKA0SLgoKc3RhcnRfdGltZRgRIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLAoIZW5kX3RpbWUYEiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEioKB2ZhaWx1cmUYEyABKAsyGS5ibGl4YXJkLnYxLkJhY2t1cEZhaWx1cmUSKgoHcmVzdG9yZRgUIAEoCzIZLmJsaXhhcmQudjEuQmFja3VwUmVzdG9yZRIoCgVkaXNrcxgVIAMoCzIZLmJsaXhhcmQudjEuUmVxdWVzdGVkRGlzaxIQCghzZXF1ZW5jZRgWIAEoBBIRCglwb2xpY3lfaWQYFyABKAkSDgoGc2VyaWVzGBggASgJEhYKDnNvdXJjZV9wcm9qZWN0GBkgASgJIkkKDUJhY2t1cEZhaWx1cmUSDwoHbWVzc2FnZRgBIAEoCRInCgZkZXRhaWwYAiABKAsyFy5ibGl4YXJkLnYxLkVycm9yRGV0YWlsIsoECg1CYWNrdXBSZXN0b3JlEgwKBG5hbWUYASABKAkSDwoHc3RvcHBlZBgCIAEoCBImCgduZXR3b3JrGAMgASgLMhUuYmxpeGFyZC52MS5WbU5ldHdvcmsSEAoIYW55d2hlcmUYBCABKAgSNwoHdm9sdW1lcxgFIAMoCzImLmJsaXhhcmQudjEuQmFja3VwUmVzdG9yZS5Wb2x1bWVzRW50cnkSDgoGcmlnaHRzGAYgAygJEhcKD2Jlc2lkZV9vcmlnaW5hbBgHIAEoCBInCgZwYXNzZWQYCCABKAsyFy5ibGl4YXJkLnYxLkJhY2t1cENoZWNrEg4KBmdyYW50cxgJIAMoCRIsCghyZXBsYWNlZBgKIAMoCzIaLmJsaXhhcmQudjEuUmVwbGFjZWRWb2x1bWUSDwoHY2hhbmdlcxgLIAMoCRIPCgdub2RlX2lkGAwgASgJEhMKC2lzX2NvbXBsZXRlGA0gASgIEhcKD21heV9iZV9jb21wbGV0ZRgOIAEoCBI3CgdzZWNyZXRzGA8gAygLMiYuYmxpeGFyZC52MS5CYWNrdXBSZXN0b3JlLlNlY3JldHNFbnRyeRIYChByZXBsYWNlZF9zZWNyZXRzGBAgAygJEhQKDGtlcHRfc2VjcmV0cxgRIAMoCRouCgxWb2x1bWVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ARouCgxTZWNyZXRzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJOCg5SZXBsYWNlZFZvbHVtZRIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEhAKCG5ld19uYW1lGAMgASgJEhAKCGhhc19kYXRhGAQgASgIIlgKE0NyZWF0ZUJhY2t1cFJlcXVlc3QSCgoCdm0YASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSDgoGdGFyZ2V0GAQgASgJIo8BChJMaXN0QmFja3Vwc1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgNEhIKCnBhZ2VfdG9rZW4YAiABKAkSDwoHcHJvamVjdBgDIAEoCRIUCgxhbGxfcHJvamVjdHMYBCABKAgSDgoGdGFyZ2V0GAUgASgJEgoKAnZtGAYgASgJEg8KB3JlZnJlc2gYByABKAgiZQoTTGlzdEJhY2t1cHNSZXNwb25zZRIjCgdiYWNrdXBzGAEgAygLMhIuYmxpeGFyZC52MS5CYWNrdXASFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhAKCHByb2JsZW1zGAMgAygJIlkKD0JhY2t1cFJlZmVyZW5jZRIMCgRuYW1lGAEgASgJEg4KBnRhcmdldBgCIAEoCRIoCgR0aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJQChBHZXRCYWNrdXBSZXF1ZXN0EisKBmJhY2t1cBgBIAEoCzIbLmJsaXhhcmQudjEuQmFja3VwUmVmZXJlbmNlEg8KB3Byb2plY3QYAiABKAkiwQMKFFJlc3RvcmVCYWNrdXBSZXF1ZXN0EisKBmJhY2t1cBgBIAEoCzIbLmJsaXhhcmQudjEuQmFja3VwUmVmZXJlbmNlEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEgwKBG5hbWUYBCABKAkSDwoHc3RvcHBlZBgFIAEoCBImCgduZXR3b3JrGAYgASgLMhUuYmxpeGFyZC52MS5WbU5ldHdvcmsSEAoIYW55d2hlcmUYByABKAgSDgoGdm9sdW1lGAggASgJEkcKDHZvbHVtZV9uYW1lcxgJIAMoCzIxLmJsaXhhcmQudjEuUmVzdG9yZUJhY2t1cFJlcXVlc3QuVm9sdW1lTmFtZXNFbnRyeRIXCg9yZXBsYWNlX3ZvbHVtZXMYCiABKAgSFwoPcmVwbGFjZV9zZWNyZXRzGAsgASgIEhYKDnNvdXJjZV9wcm9qZWN0GAwgASgJEhQKDGtlcHRfc2VjcmV0cxgNIAMoCRIPCgdwcmV2aWV3GA4gASgIGjIKEFZvbHVtZU5hbWVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJ3ChNWZXJpZnlCYWNrdXBSZXF1ZXN0EisKBmJhY2t1cBgBIAEoCzIbLmJsaXhhcmQudjEuQmFja3VwUmVmZXJlbmNlEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEgwKBGJvb3QYBCABKAgiWgoTRGVsZXRlQmFja3VwUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEg4KBnRhcmdldBgEIAEoCSJKChNQcnVuZUJhY2t1cHNSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkiOQoYQ2xlYXJCYWNrdXBUYXJnZXRSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCSIvChlDbGVhckJhY2t1cFRhcmdldFJlc3BvbnNlEhIKCmlzX3JlbW92ZWQYASABKAgicQoVTGlzdEJhY2t1cEpvYnNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoDRISCgpwYWdlX3Rva2VuGAIgASgJEg8KB3Byb2plY3QYAyABKAkSFAoMYWxsX3Byb2plY3RzGAQgASgIEgoKAnZtGAUgASgJIlYKFkxpc3RCYWNrdXBKb2JzUmVzcG9uc2USIwoEam9icxgBIAMoCzIVLmJsaXhhcmQudjEuQmFja3VwSm9iEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSI2ChVXYXRjaEJhY2t1cEpvYlJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJIk0KFkNhbmNlbEJhY2t1cEpvYlJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCSI9Cg9FeHBvcnRWbVJlcXVlc3QSCgoCdm0YASABKAkSDwoHcHJvamVjdBgCIAEoCRINCgVkaXNrcxgDIAMoCSJXChBFeHBvcnRWbVJlc3BvbnNlEigKBGRpc2sYASABKAsyGC5ibGl4YXJkLnYxLkV4cG9ydGVkRGlza0gAEg4KBGRhdGEYAiABKAxIAEIJCgdtZXNzYWdlIjAKDEV4cG9ydGVkRGlzaxIMCgRuYW1lGAEgASgJEhIKCnNpemVfYnl0ZXMYAiABKAQqqwEKDkJhY2t1cEpvYlN0YXRlEiAKHEJBQ0tVUF9KT0JfU1RBVEVfVU5TUEVDSUZJRUQQABIcChhCQUNLVVBfSk9CX1NUQVRFX1dBSVRJTkcQARIcChhCQUNLVVBfSk9CX1NUQVRFX1JVTk5JTkcQAhIeChpCQUNLVVBfSk9CX1NUQVRFX1NVQ0NFRURFRBADEhsKF0JBQ0tVUF9KT0JfU1RBVEVfRkFJTEVEEAQyoAgKDUJhY2t1cFNlcnZpY2USUAoMQ3JlYXRlQmFja3VwEh8uYmxpeGFyZC52MS5DcmVhdGVCYWNrdXBSZXF1ZXN0GhUuYmxpeGFyZC52MS5CYWNrdXBKb2IiCPrKGAQIAxABElYKC0xpc3RCYWNrdXBzEh4uYmxpeGFyZC52MS5MaXN0QmFja3Vwc1JlcXVlc3QaHy5ibGl4YXJkLnYxLkxpc3RCYWNrdXBzUmVzcG9uc2UiBvrKGAIIAhJFCglHZXRCYWNrdXASHC5ibGl4YXJkLnYxLkdldEJhY2t1cFJlcXVlc3QaEi5ibGl4YXJkLnYxLkJhY2t1cCIG+soYAggCElQKDVJlc3RvcmVCYWNrdXASIC5ibGl4YXJkLnYxLlJlc3RvcmVCYWNrdXBSZXF1ZXN0GhUuYmxpeGFyZC52MS5CYWNrdXBKb2IiCvrKGAYIAxABIAESUgoMVmVyaWZ5QmFja3VwEh8uYmxpeGFyZC52MS5WZXJpZnlCYWNrdXBSZXF1ZXN0GhUuYmxpeGFyZC52MS5CYWNrdXBKb2IiCvrKGAYIAxABIAESUgoMRGVsZXRlQmFja3VwEh8uYmxpeGFyZC52MS5EZWxldGVCYWNrdXBSZXF1ZXN0GhUuYmxpeGFyZC52MS5CYWNrdXBKb2IiCvrKGAYIAxABIAESUAoMUHJ1bmVCYWNrdXBzEh8uYmxpeGFyZC52MS5QcnVuZUJhY2t1cHNSZXF1ZXN0GhUuYmxpeGFyZC52MS5CYWNrdXBKb2IiCPrKGAQIAxABEmwKEUNsZWFyQmFja3VwVGFyZ2V0EiQuYmxpeGFyZC52MS5DbGVhckJhY2t1cFRhcmdldFJlcXVlc3QaJS5ibGl4YXJkLnYxLkNsZWFyQmFja3VwVGFyZ2V0UmVzcG9uc2UiCvrKGAYIBBABIAESXwoOTGlzdEJhY2t1cEpvYnMSIS5ibGl4YXJkLnYxLkxpc3RCYWNrdXBKb2JzUmVxdWVzdBoiLmJsaXhhcmQudjEuTGlzdEJhY2t1cEpvYnNSZXNwb25zZSIG+soYAggCElQKDldhdGNoQmFja3VwSm9iEiEuYmxpeGFyZC52MS5XYXRjaEJhY2t1cEpvYlJlcXVlc3QaFS5ibGl4YXJkLnYxLkJhY2t1cEpvYiIG+soYAggCMAESVgoPQ2FuY2VsQmFja3VwSm9iEiIuYmxpeGFyZC52MS5DYW5jZWxCYWNrdXBKb2JSZXF1ZXN0GhUuYmxpeGFyZC52MS5CYWNrdXBKb2IiCPrKGAQIAxABElEKCEV4cG9ydFZtEhsuYmxpeGFyZC52MS5FeHBvcnRWbVJlcXVlc3QaHC5ibGl4YXJkLnYxLkV4cG9ydFZtUmVzcG9uc2UiCPrKGAQIAxABMAFiBnByb3RvMw", [file_blixard_v1_common, file_blixard_v1_method_rules, file_blixard_v1_object, file_blixard_v1_vm, file_google_protobuf_timestamp]);
+  fileDesc("ChdibGl4YXJkL3YxL2JhY2t1cC5wcm90bxIKYmxpeGFyZC52MSLQAwoGQmFja3VwEgoKAmlkGAEgASgJEg8KB3Byb2plY3QYAiABKAkSDgoGdGFyZ2V0GAMgASgJEhEKCXRhcmdldF9pZBgEIAEoCRIKCgJ2bRgFIAEoCRINCgV2bV9pZBgGIAEoCRIoCgR0aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZwb2xpY3kYCCABKAkSEgoKc2l6ZV9ieXRlcxgJIAEoBBIUCgxzdG9yZWRfYnl0ZXMYCiABKAQSDQoFZ3Vlc3QYCyABKAkSKwoKZGF0YV9jaGVjaxgMIAEoCzIXLmJsaXhhcmQudjEuQmFja3VwQ2hlY2sSKwoKYm9vdF9jaGVjaxgNIAEoCzIXLmJsaXhhcmQudjEuQmFja3VwQ2hlY2sSDwoHZm9yZWlnbhgOIAEoCBIZChFvcmlnaW5fY2x1c3Rlcl9pZBgPIAEoCRIWCg5vcmlnaW5fcHJvamVjdBgQIAEoCRIlCgVkaXNrcxgRIAMoCzIWLmJsaXhhcmQudjEuQmFja3VwRGlzaxIQCghzZXF1ZW5jZRgSIAEoBBIRCglwb2xpY3lfaWQYEyABKAkSDgoGc2VyaWVzGBQgASgJIi4KCkJhY2t1cERpc2sSDAoEbmFtZRgBIAEoCRISCgpzaXplX2J5dGVzGAIgASgEIjAKDVJlcXVlc3RlZERpc2sSDAoEbmFtZRgBIAEoCRIRCgl2b2x1bWVfaWQYAiABKAkilwUKCUJhY2t1cEpvYhIKCgJpZBgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEgwKBGtpbmQYAyABKAkSDgoGdGFyZ2V0GAQgASgJEhEKCXRhcmdldF9pZBgFIAEoCRIKCgJ2bRgGIAEoCRINCgV2bV9pZBgHIAEoCRIRCgliYWNrdXBfaWQYCCABKAkSDgoGcG9saWN5GAkgASgJEiMKB2NyZWF0ZWQYCiABKAsyEi5ibGl4YXJkLnYxLkNoYW5nZRIpCgVzdGF0ZRgLIAEoDjIaLmJsaXhhcmQudjEuQmFja3VwSm9iU3RhdGUSDwoHbWVzc2FnZRgMIAEoCRISCgpkb25lX2J5dGVzGA0gASgEEhMKC3RvdGFsX2J5dGVzGA4gASgEEg8KB25vZGVfaWQYDyABKAkSEAoIYXR0ZW1wdHMYECABKA0SLgoKc3RhcnRfdGltZRgRIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLAoIZW5kX3RpbWUYEiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEioKB2ZhaWx1cmUYEyABKAsyGS5ibGl4YXJkLnYxLkJhY2t1cEZhaWx1cmUSKgoHcmVzdG9yZRgUIAEoCzIZLmJsaXhhcmQudjEuQmFja3VwUmVzdG9yZRIoCgVkaXNrcxgVIAMoCzIZLmJsaXhhcmQudjEuUmVxdWVzdGVkRGlzaxIQCghzZXF1ZW5jZRgWIAEoBBIRCglwb2xpY3lfaWQYFyABKAkSDgoGc2VyaWVzGBggASgJEhYKDnNvdXJjZV9wcm9qZWN0GBkgASgJEiQKBGZpbGwYGiABKAsyFi5ibGl4YXJkLnYxLkJhY2t1cEZpbGwi2gEKCkJhY2t1cEZpbGwSKQoHdm9sdW1lcxgBIAMoCzIYLmJsaXhhcmQudjEuRmlsbGVkVm9sdW1lEiMKBXVzZXJzGAIgAygLMhQuYmxpeGFyZC52MS5GaWxsVXNlchIUCgxrZXB0X3NlY3JldHMYAyADKAkSGAoQcmVwbGFjZWRfc2VjcmV0cxgEIAMoCRIOCgZyaWdodHMYBSADKAkSFQoNc3RvcHBlZF9jb3VudBgGIAEoDRITCgtpc19zdGFydGluZxgHIAEoCBIQCghwcm9ibGVtcxgIIAMoCSJfCgxGaWxsZWRWb2x1bWUSDAoEbmFtZRgBIAEoCRIRCgliYWNrdXBfaWQYAiABKAkSDgoGdGFyZ2V0GAMgASgJEg4KBmpvYl9pZBgEIAEoCRIOCgZyZXN1bHQYBSABKAki0QEKCEZpbGxVc2VyEgwKBGtpbmQYASABKAkSCgoCaWQYAiABKAkSDAoEbmFtZRgDIAEoCRIOCgZtb3VudHMYBCADKAkSEwoLd2FzX3N0b3BwZWQYBSABKAgSFAoMbWVtYmVyX2NvdW50GAYgASgNEhIKBWNvdW50GAcgASgNSACIAQESCwoDbWluGAggASgNEgsKA21heBgJIAEoDRISCgpjcHVfdGFyZ2V0GAogASgNEhYKDnJlcXVlc3RfdGFyZ2V0GAsgASgNQggKBl9jb3VudCJJCg1CYWNrdXBGYWlsdXJlEg8KB21lc3NhZ2UYASABKAkSJwoGZGV0YWlsGAIgASgLMhcuYmxpeGFyZC52MS5FcnJvckRldGFpbCLKBAoNQmFja3VwUmVzdG9yZRIMCgRuYW1lGAEgASgJEg8KB3N0b3BwZWQYAiABKAgSJgoHbmV0d29yaxgDIAEoCzIVLmJsaXhhcmQudjEuVm1OZXR3b3JrEhAKCGFueXdoZXJlGAQgASgIEjcKB3ZvbHVtZXMYBSADKAsyJi5ibGl4YXJkLnYxLkJhY2t1cFJlc3RvcmUuVm9sdW1lc0VudHJ5Eg4KBnJpZ2h0cxgGIAMoCRIXCg9iZXNpZGVfb3JpZ2luYWwYByABKAgSJwoGcGFzc2VkGAggASgLMhcuYmxpeGFyZC52MS5CYWNrdXBDaGVjaxIOCgZncmFudHMYCSADKAkSLAoIcmVwbGFjZWQYCiADKAsyGi5ibGl4YXJkLnYxLlJlcGxhY2VkVm9sdW1lEg8KB2NoYW5nZXMYCyADKAkSDwoHbm9kZV9pZBgMIAEoCRITCgtpc19jb21wbGV0ZRgNIAEoCBIXCg9tYXlfYmVfY29tcGxldGUYDiABKAgSNwoHc2VjcmV0cxgPIAMoCzImLmJsaXhhcmQudjEuQmFja3VwUmVzdG9yZS5TZWNyZXRzRW50cnkSGAoQcmVwbGFjZWRfc2VjcmV0cxgQIAMoCRIUCgxrZXB0X3NlY3JldHMYESADKAkaLgoMVm9sdW1lc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaLgoMU2VjcmV0c0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiTgoOUmVwbGFjZWRWb2x1bWUSCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRIQCghuZXdfbmFtZRgDIAEoCRIQCghoYXNfZGF0YRgEIAEoCCJYChNDcmVhdGVCYWNrdXBSZXF1ZXN0EgoKAnZtGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEg4KBnRhcmdldBgEIAEoCSKPAQoSTGlzdEJhY2t1cHNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoDRISCgpwYWdlX3Rva2VuGAIgASgJEg8KB3Byb2plY3QYAyABKAkSFAoMYWxsX3Byb2plY3RzGAQgASgIEg4KBnRhcmdldBgFIAEoCRIKCgJ2bRgGIAEoCRIPCgdyZWZyZXNoGAcgASgIImUKE0xpc3RCYWNrdXBzUmVzcG9uc2USIwoHYmFja3VwcxgBIAMoCzISLmJsaXhhcmQudjEuQmFja3VwEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRIQCghwcm9ibGVtcxgDIAMoCSJZCg9CYWNrdXBSZWZlcmVuY2USDAoEbmFtZRgBIAEoCRIOCgZ0YXJnZXQYAiABKAkSKAoEdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiUAoQR2V0QmFja3VwUmVxdWVzdBIrCgZiYWNrdXAYASABKAsyGy5ibGl4YXJkLnYxLkJhY2t1cFJlZmVyZW5jZRIPCgdwcm9qZWN0GAIgASgJIsEDChRSZXN0b3JlQmFja3VwUmVxdWVzdBIrCgZiYWNrdXAYASABKAsyGy5ibGl4YXJkLnYxLkJhY2t1cFJlZmVyZW5jZRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRIMCgRuYW1lGAQgASgJEg8KB3N0b3BwZWQYBSABKAgSJgoHbmV0d29yaxgGIAEoCzIVLmJsaXhhcmQudjEuVm1OZXR3b3JrEhAKCGFueXdoZXJlGAcgASgIEg4KBnZvbHVtZRgIIAEoCRJHCgx2b2x1bWVfbmFtZXMYCSADKAsyMS5ibGl4YXJkLnYxLlJlc3RvcmVCYWNrdXBSZXF1ZXN0LlZvbHVtZU5hbWVzRW50cnkSFwoPcmVwbGFjZV92b2x1bWVzGAogASgIEhcKD3JlcGxhY2Vfc2VjcmV0cxgLIAEoCBIWCg5zb3VyY2VfcHJvamVjdBgMIAEoCRIUCgxrZXB0X3NlY3JldHMYDSADKAkSDwoHcHJldmlldxgOIAEoCBoyChBWb2x1bWVOYW1lc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEipQEKEkZpbGxWb2x1bWVzUmVxdWVzdBIPCgdwcm9qZWN0GAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCRIpCgd2b2x1bWVzGAMgAygLMhguYmxpeGFyZC52MS5Wb2x1bWVCYWNrdXASFgoOc291cmNlX3Byb2plY3QYBCABKAkSFAoMa2VwdF9zZWNyZXRzGAUgAygJEg8KB3ByZXZpZXcYBiABKAgiSwoMVm9sdW1lQmFja3VwEg4KBnZvbHVtZRgBIAEoCRIrCgZiYWNrdXAYAiABKAsyGy5ibGl4YXJkLnYxLkJhY2t1cFJlZmVyZW5jZSJ3ChNWZXJpZnlCYWNrdXBSZXF1ZXN0EisKBmJhY2t1cBgBIAEoCzIbLmJsaXhhcmQudjEuQmFja3VwUmVmZXJlbmNlEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEgwKBGJvb3QYBCABKAgiWgoTRGVsZXRlQmFja3VwUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEg4KBnRhcmdldBgEIAEoCSJKChNQcnVuZUJhY2t1cHNSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkiOQoYQ2xlYXJCYWNrdXBUYXJnZXRSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCSIvChlDbGVhckJhY2t1cFRhcmdldFJlc3BvbnNlEhIKCmlzX3JlbW92ZWQYASABKAgicQoVTGlzdEJhY2t1cEpvYnNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoDRISCgpwYWdlX3Rva2VuGAIgASgJEg8KB3Byb2plY3QYAyABKAkSFAoMYWxsX3Byb2plY3RzGAQgASgIEgoKAnZtGAUgASgJIlYKFkxpc3RCYWNrdXBKb2JzUmVzcG9uc2USIwoEam9icxgBIAMoCzIVLmJsaXhhcmQudjEuQmFja3VwSm9iEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSI2ChVXYXRjaEJhY2t1cEpvYlJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJIk0KFkNhbmNlbEJhY2t1cEpvYlJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCSI9Cg9FeHBvcnRWbVJlcXVlc3QSCgoCdm0YASABKAkSDwoHcHJvamVjdBgCIAEoCRINCgVkaXNrcxgDIAMoCSJXChBFeHBvcnRWbVJlc3BvbnNlEigKBGRpc2sYASABKAsyGC5ibGl4YXJkLnYxLkV4cG9ydGVkRGlza0gAEg4KBGRhdGEYAiABKAxIAEIJCgdtZXNzYWdlIjAKDEV4cG9ydGVkRGlzaxIMCgRuYW1lGAEgASgJEhIKCnNpemVfYnl0ZXMYAiABKAQqqwEKDkJhY2t1cEpvYlN0YXRlEiAKHEJBQ0tVUF9KT0JfU1RBVEVfVU5TUEVDSUZJRUQQABIcChhCQUNLVVBfSk9CX1NUQVRFX1dBSVRJTkcQARIcChhCQUNLVVBfSk9CX1NUQVRFX1JVTk5JTkcQAhIeChpCQUNLVVBfSk9CX1NUQVRFX1NVQ0NFRURFRBADEhsKF0JBQ0tVUF9KT0JfU1RBVEVfRkFJTEVEEAQy8ggKDUJhY2t1cFNlcnZpY2USUAoMQ3JlYXRlQmFja3VwEh8uYmxpeGFyZC52MS5DcmVhdGVCYWNrdXBSZXF1ZXN0GhUuYmxpeGFyZC52MS5CYWNrdXBKb2IiCPrKGAQIAxABElYKC0xpc3RCYWNrdXBzEh4uYmxpeGFyZC52MS5MaXN0QmFja3Vwc1JlcXVlc3QaHy5ibGl4YXJkLnYxLkxpc3RCYWNrdXBzUmVzcG9uc2UiBvrKGAIIAhJFCglHZXRCYWNrdXASHC5ibGl4YXJkLnYxLkdldEJhY2t1cFJlcXVlc3QaEi5ibGl4YXJkLnYxLkJhY2t1cCIG+soYAggCElQKDVJlc3RvcmVCYWNrdXASIC5ibGl4YXJkLnYxLlJlc3RvcmVCYWNrdXBSZXF1ZXN0GhUuYmxpeGFyZC52MS5CYWNrdXBKb2IiCvrKGAYIAxABIAESUAoLRmlsbFZvbHVtZXMSHi5ibGl4YXJkLnYxLkZpbGxWb2x1bWVzUmVxdWVzdBoVLmJsaXhhcmQudjEuQmFja3VwSm9iIgr6yhgGCAMQASABElIKDFZlcmlmeUJhY2t1cBIfLmJsaXhhcmQudjEuVmVyaWZ5QmFja3VwUmVxdWVzdBoVLmJsaXhhcmQudjEuQmFja3VwSm9iIgr6yhgGCAMQASABElIKDERlbGV0ZUJhY2t1cBIfLmJsaXhhcmQudjEuRGVsZXRlQmFja3VwUmVxdWVzdBoVLmJsaXhhcmQudjEuQmFja3VwSm9iIgr6yhgGCAMQASABElAKDFBydW5lQmFja3VwcxIfLmJsaXhhcmQudjEuUHJ1bmVCYWNrdXBzUmVxdWVzdBoVLmJsaXhhcmQudjEuQmFja3VwSm9iIgj6yhgECAMQARJsChFDbGVhckJhY2t1cFRhcmdldBIkLmJsaXhhcmQudjEuQ2xlYXJCYWNrdXBUYXJnZXRSZXF1ZXN0GiUuYmxpeGFyZC52MS5DbGVhckJhY2t1cFRhcmdldFJlc3BvbnNlIgr6yhgGCAQQASABEl8KDkxpc3RCYWNrdXBKb2JzEiEuYmxpeGFyZC52MS5MaXN0QmFja3VwSm9ic1JlcXVlc3QaIi5ibGl4YXJkLnYxLkxpc3RCYWNrdXBKb2JzUmVzcG9uc2UiBvrKGAIIAhJUCg5XYXRjaEJhY2t1cEpvYhIhLmJsaXhhcmQudjEuV2F0Y2hCYWNrdXBKb2JSZXF1ZXN0GhUuYmxpeGFyZC52MS5CYWNrdXBKb2IiBvrKGAIIAjABElYKD0NhbmNlbEJhY2t1cEpvYhIiLmJsaXhhcmQudjEuQ2FuY2VsQmFja3VwSm9iUmVxdWVzdBoVLmJsaXhhcmQudjEuQmFja3VwSm9iIgj6yhgECAMQARJRCghFeHBvcnRWbRIbLmJsaXhhcmQudjEuRXhwb3J0Vm1SZXF1ZXN0GhwuYmxpeGFyZC52MS5FeHBvcnRWbVJlc3BvbnNlIgj6yhgECAMQATABYgZwcm90bzM", [file_blixard_v1_common, file_blixard_v1_method_rules, file_blixard_v1_object, file_blixard_v1_vm, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Backup
@@ -226,7 +226,7 @@ export type BackupJob = Message<"blixard.v1.BackupJob"> & {
   project: string;
 
   /**
-   * "backup", "restore", "verify" (reads all data), "test" (boots a copy), "delete" or "prune".
+   * "backup", "restore", "fill", "verify" (reads all data), "test" (boots a copy), "delete" or "prune".
    *
    * @generated from field: string kind = 3;
    */
@@ -369,6 +369,13 @@ export type BackupJob = Message<"blixard.v1.BackupJob"> & {
    * @generated from field: string source_project = 25;
    */
   sourceProject: string;
+
+  /**
+   * Only jobs of the kind "fill" have this. Their `vm` is their first volume, and their target is that of its backup.
+   *
+   * @generated from field: blixard.v1.BackupFill fill = 26;
+   */
+  fill?: BackupFill | undefined;
 };
 
 /**
@@ -377,6 +384,194 @@ export type BackupJob = Message<"blixard.v1.BackupJob"> & {
  */
 export const BackupJobSchema: GenMessage<BackupJob> = /*@__PURE__*/
   messageDesc(file_blixard_v1_backup, 3);
+
+/**
+ * @generated from message blixard.v1.BackupFill
+ */
+export type BackupFill = Message<"blixard.v1.BackupFill"> & {
+  /**
+   * They are restored in this order.
+   *
+   * @generated from field: repeated blixard.v1.FilledVolume volumes = 1;
+   */
+  volumes: FilledVolume[];
+
+  /**
+   * They stop in reverse order, and start in this one.
+   *
+   * @generated from field: repeated blixard.v1.FillUser users = 2;
+   */
+  users: FillUser[];
+
+  /**
+   * This has the same meaning as in RestoreBackupRequest.
+   *
+   * @generated from field: repeated string kept_secrets = 3;
+   */
+  keptSecrets: string[];
+
+  /**
+   * These secrets get other values.
+   *
+   * @generated from field: repeated string replaced_secrets = 4;
+   */
+  replacedSecrets: string[];
+
+  /**
+   * The caller had these rights.
+   *
+   * @generated from field: repeated string rights = 5;
+   */
+  rights: string[];
+
+  /**
+   * The job has begun to stop this many of `users`, and has not started them again.
+   *
+   * @generated from field: uint32 stopped_count = 6;
+   */
+  stoppedCount: number;
+
+  /**
+   * All restores have ended or are given up, and the starts have begun.
+   *
+   * @generated from field: bool is_starting = 7;
+   */
+  isStarting: boolean;
+
+  /**
+   * Each sentence names a user that does not run again.
+   *
+   * @generated from field: repeated string problems = 8;
+   */
+  problems: string[];
+};
+
+/**
+ * Describes the message blixard.v1.BackupFill.
+ * Use `create(BackupFillSchema)` to create a new message.
+ */
+export const BackupFillSchema: GenMessage<BackupFill> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_backup, 4);
+
+/**
+ * @generated from message blixard.v1.FilledVolume
+ */
+export type FilledVolume = Message<"blixard.v1.FilledVolume"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: string backup_id = 2;
+   */
+  backupId: string;
+
+  /**
+   * @generated from field: string target = 3;
+   */
+  target: string;
+
+  /**
+   * The job that restores it. Empty: that has not begun.
+   *
+   * @generated from field: string job_id = 4;
+   */
+  jobId: string;
+
+  /**
+   * The result of that job, when it has succeeded.
+   *
+   * @generated from field: string result = 5;
+   */
+  result: string;
+};
+
+/**
+ * Describes the message blixard.v1.FilledVolume.
+ * Use `create(FilledVolumeSchema)` to create a new message.
+ */
+export const FilledVolumeSchema: GenMessage<FilledVolume> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_backup, 5);
+
+/**
+ * A VM or a group as it was before a fill.
+ *
+ * @generated from message blixard.v1.FillUser
+ */
+export type FillUser = Message<"blixard.v1.FillUser"> & {
+  /**
+   * "vm" or "group".
+   *
+   * @generated from field: string kind = 1;
+   */
+  kind: string;
+
+  /**
+   * @generated from field: string id = 2;
+   */
+  id: string;
+
+  /**
+   * @generated from field: string name = 3;
+   */
+  name: string;
+
+  /**
+   * It has these of the filled volumes, as NAME or NAME:PATH.
+   *
+   * @generated from field: repeated string mounts = 4;
+   */
+  mounts: string[];
+
+  /**
+   * A VM that was stopped stays so.
+   *
+   * @generated from field: bool was_stopped = 5;
+   */
+  wasStopped: boolean;
+
+  /**
+   * A group had this many members.
+   *
+   * @generated from field: uint32 member_count = 6;
+   */
+  memberCount: number;
+
+  /**
+   * These have the same meaning as in GroupSpec.
+   *
+   * @generated from field: optional uint32 count = 7;
+   */
+  count?: number | undefined;
+
+  /**
+   * @generated from field: uint32 min = 8;
+   */
+  min: number;
+
+  /**
+   * @generated from field: uint32 max = 9;
+   */
+  max: number;
+
+  /**
+   * @generated from field: uint32 cpu_target = 10;
+   */
+  cpuTarget: number;
+
+  /**
+   * @generated from field: uint32 request_target = 11;
+   */
+  requestTarget: number;
+};
+
+/**
+ * Describes the message blixard.v1.FillUser.
+ * Use `create(FillUserSchema)` to create a new message.
+ */
+export const FillUserSchema: GenMessage<FillUser> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_backup, 6);
 
 /**
  * @generated from message blixard.v1.BackupFailure
@@ -398,7 +593,7 @@ export type BackupFailure = Message<"blixard.v1.BackupFailure"> & {
  * Use `create(BackupFailureSchema)` to create a new message.
  */
 export const BackupFailureSchema: GenMessage<BackupFailure> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 4);
+  messageDesc(file_blixard_v1_backup, 7);
 
 /**
  * @generated from message blixard.v1.BackupRestore
@@ -527,7 +722,7 @@ export type BackupRestore = Message<"blixard.v1.BackupRestore"> & {
  * Use `create(BackupRestoreSchema)` to create a new message.
  */
 export const BackupRestoreSchema: GenMessage<BackupRestore> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 5);
+  messageDesc(file_blixard_v1_backup, 8);
 
 /**
  * It makes way by taking another name. It is deleted when the restore is complete, and gets its name back otherwise.
@@ -561,7 +756,7 @@ export type ReplacedVolume = Message<"blixard.v1.ReplacedVolume"> & {
  * Use `create(ReplacedVolumeSchema)` to create a new message.
  */
 export const ReplacedVolumeSchema: GenMessage<ReplacedVolume> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 6);
+  messageDesc(file_blixard_v1_backup, 9);
 
 /**
  * @generated from message blixard.v1.CreateBackupRequest
@@ -597,7 +792,7 @@ export type CreateBackupRequest = Message<"blixard.v1.CreateBackupRequest"> & {
  * Use `create(CreateBackupRequestSchema)` to create a new message.
  */
 export const CreateBackupRequestSchema: GenMessage<CreateBackupRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 7);
+  messageDesc(file_blixard_v1_backup, 10);
 
 /**
  * @generated from message blixard.v1.ListBackupsRequest
@@ -652,7 +847,7 @@ export type ListBackupsRequest = Message<"blixard.v1.ListBackupsRequest"> & {
  * Use `create(ListBackupsRequestSchema)` to create a new message.
  */
 export const ListBackupsRequestSchema: GenMessage<ListBackupsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 8);
+  messageDesc(file_blixard_v1_backup, 11);
 
 /**
  * @generated from message blixard.v1.ListBackupsResponse
@@ -682,7 +877,7 @@ export type ListBackupsResponse = Message<"blixard.v1.ListBackupsResponse"> & {
  * Use `create(ListBackupsResponseSchema)` to create a new message.
  */
 export const ListBackupsResponseSchema: GenMessage<ListBackupsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 9);
+  messageDesc(file_blixard_v1_backup, 12);
 
 /**
  * Names one backup.
@@ -717,7 +912,7 @@ export type BackupReference = Message<"blixard.v1.BackupReference"> & {
  * Use `create(BackupReferenceSchema)` to create a new message.
  */
 export const BackupReferenceSchema: GenMessage<BackupReference> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 10);
+  messageDesc(file_blixard_v1_backup, 13);
 
 /**
  * @generated from message blixard.v1.GetBackupRequest
@@ -739,7 +934,7 @@ export type GetBackupRequest = Message<"blixard.v1.GetBackupRequest"> & {
  * Use `create(GetBackupRequestSchema)` to create a new message.
  */
 export const GetBackupRequestSchema: GenMessage<GetBackupRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 11);
+  messageDesc(file_blixard_v1_backup, 14);
 
 /**
  * @generated from message blixard.v1.RestoreBackupRequest
@@ -843,7 +1038,83 @@ export type RestoreBackupRequest = Message<"blixard.v1.RestoreBackupRequest"> & 
  * Use `create(RestoreBackupRequestSchema)` to create a new message.
  */
 export const RestoreBackupRequestSchema: GenMessage<RestoreBackupRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 12);
+  messageDesc(file_blixard_v1_backup, 15);
+
+/**
+ * @generated from message blixard.v1.FillVolumesRequest
+ */
+export type FillVolumesRequest = Message<"blixard.v1.FillVolumesRequest"> & {
+  /**
+   * See MethodScope.
+   *
+   * @generated from field: string project = 1;
+   */
+  project: string;
+
+  /**
+   * @generated from field: string operation_id = 2;
+   */
+  operationId: string;
+
+  /**
+   * At most 256. Of the values of a secret, the last one stays.
+   *
+   * @generated from field: repeated blixard.v1.VolumeBackup volumes = 3;
+   */
+  volumes: VolumeBackup[];
+
+  /**
+   * These have the same meaning as in RestoreBackupRequest.
+   *
+   * @generated from field: string source_project = 4;
+   */
+  sourceProject: string;
+
+  /**
+   * @generated from field: repeated string kept_secrets = 5;
+   */
+  keptSecrets: string[];
+
+  /**
+   * Stores nothing, and returns the job as it would be.
+   *
+   * @generated from field: bool preview = 6;
+   */
+  preview: boolean;
+};
+
+/**
+ * Describes the message blixard.v1.FillVolumesRequest.
+ * Use `create(FillVolumesRequestSchema)` to create a new message.
+ */
+export const FillVolumesRequestSchema: GenMessage<FillVolumesRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_backup, 16);
+
+/**
+ * @generated from message blixard.v1.VolumeBackup
+ */
+export type VolumeBackup = Message<"blixard.v1.VolumeBackup"> & {
+  /**
+   * The volume has this name in the project and in the backup.
+   *
+   * @generated from field: string volume = 1;
+   */
+  volume: string;
+
+  /**
+   * Without a name, it is the newest backup with this volume.
+   *
+   * @generated from field: blixard.v1.BackupReference backup = 2;
+   */
+  backup?: BackupReference | undefined;
+};
+
+/**
+ * Describes the message blixard.v1.VolumeBackup.
+ * Use `create(VolumeBackupSchema)` to create a new message.
+ */
+export const VolumeBackupSchema: GenMessage<VolumeBackup> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_backup, 17);
 
 /**
  * @generated from message blixard.v1.VerifyBackupRequest
@@ -877,7 +1148,7 @@ export type VerifyBackupRequest = Message<"blixard.v1.VerifyBackupRequest"> & {
  * Use `create(VerifyBackupRequestSchema)` to create a new message.
  */
 export const VerifyBackupRequestSchema: GenMessage<VerifyBackupRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 13);
+  messageDesc(file_blixard_v1_backup, 18);
 
 /**
  * @generated from message blixard.v1.DeleteBackupRequest
@@ -913,7 +1184,7 @@ export type DeleteBackupRequest = Message<"blixard.v1.DeleteBackupRequest"> & {
  * Use `create(DeleteBackupRequestSchema)` to create a new message.
  */
 export const DeleteBackupRequestSchema: GenMessage<DeleteBackupRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 14);
+  messageDesc(file_blixard_v1_backup, 19);
 
 /**
  * @generated from message blixard.v1.PruneBackupsRequest
@@ -942,7 +1213,7 @@ export type PruneBackupsRequest = Message<"blixard.v1.PruneBackupsRequest"> & {
  * Use `create(PruneBackupsRequestSchema)` to create a new message.
  */
 export const PruneBackupsRequestSchema: GenMessage<PruneBackupsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 15);
+  messageDesc(file_blixard_v1_backup, 20);
 
 /**
  * @generated from message blixard.v1.ClearBackupTargetRequest
@@ -966,7 +1237,7 @@ export type ClearBackupTargetRequest = Message<"blixard.v1.ClearBackupTargetRequ
  * Use `create(ClearBackupTargetRequestSchema)` to create a new message.
  */
 export const ClearBackupTargetRequestSchema: GenMessage<ClearBackupTargetRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 16);
+  messageDesc(file_blixard_v1_backup, 21);
 
 /**
  * @generated from message blixard.v1.ClearBackupTargetResponse
@@ -985,7 +1256,7 @@ export type ClearBackupTargetResponse = Message<"blixard.v1.ClearBackupTargetRes
  * Use `create(ClearBackupTargetResponseSchema)` to create a new message.
  */
 export const ClearBackupTargetResponseSchema: GenMessage<ClearBackupTargetResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 17);
+  messageDesc(file_blixard_v1_backup, 22);
 
 /**
  * @generated from message blixard.v1.ListBackupJobsRequest
@@ -1026,7 +1297,7 @@ export type ListBackupJobsRequest = Message<"blixard.v1.ListBackupJobsRequest"> 
  * Use `create(ListBackupJobsRequestSchema)` to create a new message.
  */
 export const ListBackupJobsRequestSchema: GenMessage<ListBackupJobsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 18);
+  messageDesc(file_blixard_v1_backup, 23);
 
 /**
  * @generated from message blixard.v1.ListBackupJobsResponse
@@ -1048,7 +1319,7 @@ export type ListBackupJobsResponse = Message<"blixard.v1.ListBackupJobsResponse"
  * Use `create(ListBackupJobsResponseSchema)` to create a new message.
  */
 export const ListBackupJobsResponseSchema: GenMessage<ListBackupJobsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 19);
+  messageDesc(file_blixard_v1_backup, 24);
 
 /**
  * @generated from message blixard.v1.WatchBackupJobRequest
@@ -1072,7 +1343,7 @@ export type WatchBackupJobRequest = Message<"blixard.v1.WatchBackupJobRequest"> 
  * Use `create(WatchBackupJobRequestSchema)` to create a new message.
  */
 export const WatchBackupJobRequestSchema: GenMessage<WatchBackupJobRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 20);
+  messageDesc(file_blixard_v1_backup, 25);
 
 /**
  * @generated from message blixard.v1.CancelBackupJobRequest
@@ -1101,7 +1372,7 @@ export type CancelBackupJobRequest = Message<"blixard.v1.CancelBackupJobRequest"
  * Use `create(CancelBackupJobRequestSchema)` to create a new message.
  */
 export const CancelBackupJobRequestSchema: GenMessage<CancelBackupJobRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 21);
+  messageDesc(file_blixard_v1_backup, 26);
 
 /**
  * @generated from message blixard.v1.ExportVmRequest
@@ -1132,7 +1403,7 @@ export type ExportVmRequest = Message<"blixard.v1.ExportVmRequest"> & {
  * Use `create(ExportVmRequestSchema)` to create a new message.
  */
 export const ExportVmRequestSchema: GenMessage<ExportVmRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 22);
+  messageDesc(file_blixard_v1_backup, 27);
 
 /**
  * Each disk is announced, and followed by its qcow2 file, which has no backing file.
@@ -1165,7 +1436,7 @@ export type ExportVmResponse = Message<"blixard.v1.ExportVmResponse"> & {
  * Use `create(ExportVmResponseSchema)` to create a new message.
  */
 export const ExportVmResponseSchema: GenMessage<ExportVmResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 23);
+  messageDesc(file_blixard_v1_backup, 28);
 
 /**
  * @generated from message blixard.v1.ExportedDisk
@@ -1189,7 +1460,7 @@ export type ExportedDisk = Message<"blixard.v1.ExportedDisk"> & {
  * Use `create(ExportedDiskSchema)` to create a new message.
  */
 export const ExportedDiskSchema: GenMessage<ExportedDisk> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 24);
+  messageDesc(file_blixard_v1_backup, 29);
 
 /**
  * @generated from enum blixard.v1.BackupJobState
@@ -1274,6 +1545,17 @@ export const BackupService: GenService<{
   restoreBackup: {
     methodKind: "unary";
     input: typeof RestoreBackupRequestSchema;
+    output: typeof BackupJobSchema;
+  },
+  /**
+   * Gives volumes the data of backups, and the project the secrets in them. Its job stops the VMs and groups that use
+   * either, runs one restore for each volume, and starts them again, also after a failure or a cancellation.
+   *
+   * @generated from rpc blixard.v1.BackupService.FillVolumes
+   */
+  fillVolumes: {
+    methodKind: "unary";
+    input: typeof FillVolumesRequestSchema;
     output: typeof BackupJobSchema;
   },
   /**

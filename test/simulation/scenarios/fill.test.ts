@@ -1,0 +1,95 @@
+/** The leader carries a fill out, and starts what it has stopped, however the fill ends. */
+import assert from "node:assert/strict";
+import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
+import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
+import { hasEnded } from "#kinds/declared/backup/backup-records.ts";
+import { CONTROL_ROLE } from "#store/writes/leadership.ts";
+import { MEBIBYTE } from "../workload/operation.ts";
+import { addTarget } from "./backup-steps.ts";
+import { type Scene, scenario } from "./scene.ts";
+import { secrets, setPassword } from "./secret-steps.ts";
+
+const ONE = { nodes: 1 };
+const request = { volumes: [{ volume: "pgdata" }, { volume: "uploads" }] };
+
+/** A database with two volumes, and a group of clients. The data and their password have changed since the backup. */
+async function startShop(scene: Scene) {
+  const backups = await addTarget(scene, { key: "k".repeat(44) });
+  await setPassword(scene, "create", "first");
+  for (const { volume: name } of request.volumes)
+    await scene.volumes.createVolume({ name, spec: { sizeBytes: MEBIBYTE } });
+  await scene.createVm("db", { volumes: ["pgdata", "uploads"], secrets });
+  const { contents } = await backups.make("db");
+  await setPassword(scene, "update", "second");
+  const spec = { vm: { image: "small", secrets }, min: 2, max: 3, cpuTarget: 70, canary: { seconds: 0n } };
+  await scene.settle(scene.client(GroupService).createGroup({ name: "web", spec }));
+  const view = () => scene.cluster.view();
+  const web = () => view().object(groupKind, "default", "web") ?? assert.fail("the group is gone");
+  const before = web().spec;
+  const jobOf = ({ id }: BackupJob) => view().backups.jobs.get(id);
+  const membersOf = () => [...view().vmsOwnedBy(web().metadata.id)];
+
+  /** Resolves with the job, when it has ended and everything runs as before. */
+  async function ended(begun: BackupJob): Promise<BackupJob> {
+    await scene.until("the end of the fill", () => hasEnded(jobOf(begun) ?? begun), { limitMs: 1_200_000 });
+    await scene.expectVm("db", { state: "running", spec: { volumes: ["pgdata", "uploads"] } });
+    assert.deepEqual(web().spec, before);
+    assert.deepEqual(
+      membersOf().map(({ status }) => status.state),
+      ["running", "running"],
+    );
+    return jobOf(begun) ?? assert.fail("the job is gone");
+  }
+
+  return { ...backups, backedUp: contents, jobOf, membersOf, ended };
+}
+
+scenario("a fill needs no caller, and outlasts its leader in each of its steps", { servers: 3 }, async (scene) => {
+  const { api, backedUp, jobOf, membersOf, ended } = await startShop(scene);
+  const begun = await api.fillVolumes(request);
+  await assert.rejects(api.fillVolumes(request), { code: "OBJECT_IN_USE", hint: new RegExp(begun.id) });
+  for (const step of [/stops VM db/, /restores volume uploads/, /starts VM db/]) {
+    await scene.until(step.source, () => step.test(jobOf(begun)?.message ?? ""), { stepMs: 5 });
+    assert.deepEqual(membersOf(), [], "the clients stop before the database, and start after it");
+    const leader = scene.machine(scene.cluster.view().leader(CONTROL_ROLE)?.nodeId);
+    leader.killDaemon();
+    await scene.pass(2000);
+    leader.start();
+  }
+  assert.equal((await ended(begun)).message, "these are filled: pgdata, uploads");
+  for (const { volume } of request.volumes) assert.equal(scene.foundOn(volume), backedUp.get(volume));
+  assert.deepEqual(
+    membersOf().map(({ intent }) => Object.values(intent.secretVersions ?? {})),
+    [[3], [3]],
+  );
+});
+
+scenario("a cancelled fill starts everything again, with the data that it had", ONE, async (scene) => {
+  const { api, backedUp, jobOf, ended } = await startShop(scene);
+  for (const step of [/stops group web/, /stops VM db/, /restores volume pgdata/]) {
+    const begun = await api.fillVolumes(request);
+    await scene.until(step.source, () => step.test(jobOf(begun)?.message ?? ""), { stepMs: 5 });
+    await api.cancelBackupJob({ name: begun.id });
+    const { failure, fill } = await ended(begun);
+    assert.deepEqual([failure?.detail?.code, fill?.problems], ["CANCELLED", []]);
+  }
+  assert.ok((scene.foundOn("pgdata") ?? 0) > (backedUp.get("pgdata") ?? Infinity));
+});
+
+scenario("a fill whose second restore fails says what it has filled, and starts everything", ONE, async (scene) => {
+  const { api, stored, backedUp, jobOf, ended } = await startShop(scene);
+  const begun = await api.fillVolumes(request);
+  await scene.until("the second restore", () => jobOf(begun)?.message.includes("volume uploads"), { stepMs: 5 });
+  const [[id, backup] = assert.fail()] = stored;
+  stored.delete(id);
+  const { failure, fill } = await ended(begun);
+  stored.set(id, backup);
+  assert.equal(failure?.detail?.code, "BACKUP_NOT_FOUND");
+  assert.deepEqual(
+    fill?.volumes.map(({ result }) => result !== ""),
+    [true, false],
+  );
+  assert.equal(scene.foundOn("pgdata"), backedUp.get("pgdata"));
+  assert.ok((scene.foundOn("uploads") ?? 0) > (backedUp.get("uploads") ?? Infinity));
+});
