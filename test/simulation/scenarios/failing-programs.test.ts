@@ -87,3 +87,21 @@ scenario("a worker that begins to fail later is a problem until it has recovered
   assert.deepEqual((await scene.client(ProblemService).listProblems({})).problems, []);
   assert.deepEqual((await scene.vm("db")).warnings, [`Program ${FAILURE}, and the guest starts it again.`]);
 });
+
+for (const kind of ["vm", "group"]) {
+  scenario(
+    `the first apply of a ${kind} succeeds if its guest ends three times, and then works`,
+    ALONE,
+    async (scene) => {
+      const { begin, ended } = filesIn(scene);
+      const begun = await begin(table(kind, "app"));
+      await scene.pass(3000);
+      for (let crash = 0; crash < 3; crash++)
+        await scene.settle(scene.endGuest((await scene.vmNames())[0] ?? "", "panic"));
+      const { result, why } = await ended(begun);
+      assert.equal(result, "succeeded", why);
+      await scene.pass(60_000);
+      assert.equal((await scene.vmNames()).length, 1);
+    },
+  );
+}
