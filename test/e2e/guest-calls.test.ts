@@ -240,7 +240,7 @@ describe("usage", () => {
     assert.equal(history?.points[0]?.memoryBytes, undefined);
     assert.ok(history?.points.some(({ memoryBytes }) => memoryBytes === 0));
     assert.equal(
-      await codeOf(usage.getNodeUsage({ node: "node-2", history: { seconds: 86_400n } })),
+      await codeOf(usage.getNodeUsage({ node: "node-2", history: { seconds: 367n * 86_400n } })),
       "INVALID_ARGUMENT",
     );
   });

@@ -25,7 +25,7 @@ async function watchPort(egress: boolean): Promise<Seen> {
     const ports = [{ hostAddress: "127.0.0.1", hostPort: 0, guestPort: PORT, protocol: "tcp" }] as const;
     const spec = { network: { kind: "user", ports, egress }, readyPort: PORT } as const;
     const machine = await runtime.launch(launchRequest(await testImage(), spec), never);
-    const next = nextEvent(machine.events[Symbol.asyncIterator]());
+    const next = nextBesideFailedChecks(machine.events[Symbol.asyncIterator]());
     await runInGuest(runtime, machine, "true");
     const early = await Promise.race([next, delay(LOOK_MS, undefined)]);
     await runInGuest(runtime, machine, `httpd -p ${PORT} -h /www`);
@@ -35,6 +35,12 @@ async function watchPort(egress: boolean): Promise<Seen> {
   } finally {
     await scene.end();
   }
+}
+
+/** A failed check only says why the guest is not ready. */
+async function nextBesideFailedChecks(events: AsyncIterator<MachineEvent>): Promise<MachineEvent> {
+  const event = await nextEvent(events);
+  return event.kind === "check_failed" ? nextBesideFailedChecks(events) : event;
 }
 
 function assertTruthful({ early, event }: Seen): void {
