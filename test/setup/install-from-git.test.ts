@@ -34,7 +34,9 @@ test("an install from git runs a node and a VM from the demo image, and says so 
   await mkdir(cwd);
   await writeFile(join(cwd, "package.json"), "{}");
   await writeFile(join(cwd, "node.toml"), SIMULATED_NODE);
-  const global = run("npm", ["install", "--global", "--prefix", join(folder, "prefix"), `git+file://${source}`], {
+  // `npm test --silent` would pass its log level on.
+  const options = ["--global", "--loglevel=error", "--prefix", join(folder, "prefix")];
+  const global = run("npm", ["install", ...options, `git+file://${source}`], {
     cwd,
   });
   await assert.rejects(global, { stderr: /npm cannot install from git with --global/ });
