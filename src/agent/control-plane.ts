@@ -44,7 +44,7 @@ export interface ControlPlane {
   /**
    * Registers the node with a new lease and revokes its earlier ones.
    * @param fenced whether it follows the rule of release 0.1.0, and its guests now have a deadline
-   * @param absenceMs the daemon stops and will be back within this time
+   * @param absenceMs the lease lasts at least this long, because the daemon stops, or its guests have such a deadline
    */
   register(registration: AgentRegistration, fenced: boolean, absenceMs?: number): Promise<LeaseGrant>;
   /**

@@ -191,6 +191,21 @@ describe("an agent of a cluster with other nodes", () => {
 });
 
 describe("an agent that registers again", () => {
+  test("asks for a lease that covers the deadline of its guests, because the answer can be lost", async (t) => {
+    const { clock, controlPlane, start } = createAgentBench(t);
+    controlPlane.growCluster();
+    controlPlane.changeLease(60_000);
+    await start(anAssignment());
+    const usual = { ...controlPlane };
+    controlPlane.heartbeat = async (leaseId) => ({ ...(await usual.heartbeat(leaseId)), registerAgain: true });
+    await clock.advance(4_000);
+    controlPlane.heartbeat = usual.heartbeat;
+    assert.equal(controlPlane.absenceMs, 60_000);
+    controlPlane.changeLease(15_000);
+    await clock.advance(4_000);
+    assert.equal(controlPlane.absenceMs, 15_000, "the guests have the usual deadline before the lease gets shorter");
+  });
+
   test("sends heartbeats while a registration hangs, but extends no deadline that the new lease may not cover", async (t) => {
     const { guest, clock, controlPlane, start } = createAgentBench(t);
     controlPlane.growCluster();

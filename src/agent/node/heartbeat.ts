@@ -96,7 +96,8 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
     // After a planned stop, the machine may reboot or get another data directory.
     const sent = { ...registration(), ...promised, ...(absenceMs !== undefined && { location: undefined }) };
     const sending = sendingNow();
-    const grant = await controlPlane.register(sent, fenced, absenceMs);
+    // The answer can be lost, so the new lease must cover the deadline that the guests have.
+    const grant = await controlPlane.register(sent, fenced, absenceMs ?? (leaseId === undefined ? 0 : last?.ttlMs));
     knownRule = rule;
     await confirm(sending, grant);
     knownAs = changingPartOf(sent);

@@ -18,9 +18,10 @@ import type { Versioned } from "../records/record-codec.ts";
 import { recordsIn, type SomeTables, type Touched, valueOf } from "./record-table.ts";
 import type { NodeHeartbeat, StoreView } from "./store-view.ts";
 
-/** @param monotonicMs time at which heartbeats are received */
+/** @param monotonicMs time at which registrations and heartbeats are received */
 export function createNodeIndex(monotonicMs: () => number, onChange: (nodeId: string) => void) {
   const registrations = new Map<string, Versioned<NodeRegistration>>();
+  const registeredMs = new Map<string, number>();
   const policies = new Map<string, NodePolicy>();
   const nodeHistories = new Map<string, Versioned<NodeHistory>>();
   const judgements = new Map<string, Versioned<Judgement>>();
@@ -78,6 +79,7 @@ export function createNodeIndex(monotonicMs: () => number, onChange: (nodeId: st
   return {
     view: {
       registrations,
+      registeredMs,
       nodeHistories,
       judgements,
       heartbeats,
@@ -91,6 +93,7 @@ export function createNodeIndex(monotonicMs: () => number, onChange: (nodeId: st
     tables: {
       nodes(nodeId, _, entry) {
         setOrDelete(registrations, nodeId, entry && nodeCodec.decode(entry));
+        setOrDelete(registeredMs, nodeId, entry && monotonicMs());
         if (entry === undefined) seenAlive.delete(nodeId);
         return refresh(nodeId);
       },

@@ -126,6 +126,8 @@ export interface StoreView extends KindView {
   nodeIdsHolding(vmId: string): readonly string[];
 
   readonly registrations: ReadonlyMap<string, Versioned<NodeRegistration>>;
+  /** The monotonic time at which this server has seen each registration. It was stored before that. */
+  readonly registeredMs: ReadonlyMap<string, number>;
   readonly nodeHistories: ReadonlyMap<string, Versioned<NodeHistory>>;
   /** Some are about earlier leases. `Node.verdict` has only those that apply. */
   readonly judgements: ReadonlyMap<string, Versioned<Judgement>>;

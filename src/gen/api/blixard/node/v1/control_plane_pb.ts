@@ -38,7 +38,7 @@ export type RegisterNodeRequest = Message<"blixard.node.v1.RegisterNodeRequest">
   registration?: NodeRecord | undefined;
 
   /**
-   * The daemon stops on purpose and means to be back within this time; the lease lasts as long. At most 5 minutes.
+   * The lease lasts at least this long, because the daemon stops, or its guests have such a deadline. At most 5 minutes.
    *
    * @generated from field: uint64 absence_ms = 3;
    */
