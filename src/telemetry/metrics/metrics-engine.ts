@@ -143,7 +143,7 @@ function createFamilies(options: MetricsEngineOptions) {
 
 export function createMetricsEngine(options: MetricsEngineOptions): MetricsEngine {
   const { clock } = options;
-  const beginMs = clock.now();
+  const beginMs = clock.monotonicMs();
   const { familyOf, cell, withSeries, all, context, keeper, ended } = createFamilies(options);
   const groups = new Set<ObservableGroup>();
   const stopped = new AbortController();
@@ -156,7 +156,7 @@ export function createMetricsEngine(options: MetricsEngineOptions): MetricsEngin
 
   function observeGroup(groupOptions: ObservableGroupOptions): Disposable {
     const group = new ObservableGroup(groupOptions, {
-      beginMs,
+      uptimeMs: () => clock.monotonicMs() - beginMs,
       nowMs: context.nowMs,
       familyOf,
       countDropped: context.onDropped,

@@ -292,6 +292,30 @@ describe("foreign counts", () => {
     assert.ok(reset > 2_000, "the same object, whose total fell");
   });
 
+  test("a total counts as sent only if it is older than this process, also after a clock was corrected", async () => {
+    const clock = createManualClock();
+    const engine = createMetricsEngine({ clock });
+    const wrongMs = clock.now();
+    clock.setTime(wrongMs - 3_600_000);
+    await clock.advance(60_000);
+    const starts = { older: clock.now() - 90_000, future: wrongMs - 1_000, younger: clock.now() - 30_000 };
+    using _group = engine.observeGroup({
+      name: "usage",
+      metrics: [vmCpuTime],
+      intervalMs: 1_000,
+      timeoutMs: 500,
+      async collect(observer) {
+        for (const [name, startTimeMs] of Object.entries(starts)) {
+          const vm = { "blixard.project.name": "default", "blixard.vm.id": name, "blixard.vm.name": name };
+          observer.observe(vmCpuTime, 7, { ...vm, "cpu.mode": "user" }, startTimeMs);
+        }
+      },
+    });
+    await clock.advance(2_000);
+    const sent = seriesOf(engine, vmCpuTime).map((series) => series.kind === "number" && series.inherited?.value);
+    assert.deepEqual(sent, [7, 7, 0]);
+  });
+
   test("totals above the limit of series have a common one, which continues when an object ends", async () => {
     const clock = createManualClock();
     const engine = createMetricsEngine({ clock, seriesLimits: { [vmCpuTime.name]: 2 } });

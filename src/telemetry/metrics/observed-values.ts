@@ -11,8 +11,8 @@ import {
 import type { InheritedTotal } from "./snapshot.ts";
 
 export interface ObservationContext {
-  /** When this process began to count, Unix time in ms. */
-  readonly beginMs: number;
+  /** Returns for how long this process has counted, on a clock that cannot jump. */
+  readonly uptimeMs: () => number;
   readonly nowMs: () => number;
   readonly countDropped: (reason: DropReason) => void;
 }
@@ -41,9 +41,14 @@ export function setObservedValue(
   series.value = value;
 }
 
-/** @param value of the first observation */
-function inheritedOf(value: number, startTimeMs: number, { beginMs, nowMs }: ObservationContext): InheritedTotal {
-  return startTimeMs < beginMs ? { value, timeMs: nowMs() } : { value: 0, timeMs: startTimeMs };
+/**
+ * A total from the future began before the clock was corrected, so an earlier process may have sent it.
+ * @param value of the first observation
+ */
+function inheritedOf(value: number, startTimeMs: number, { uptimeMs, nowMs }: ObservationContext): InheritedTotal {
+  const timeMs = nowMs();
+  const isOwn = startTimeMs <= timeMs && timeMs - startTimeMs <= uptimeMs();
+  return isOwn ? { value: 0, timeMs: startTimeMs } : { value, timeMs };
 }
 
 function problemOf(series: Exclude<AnySeries, BucketSeries>, value: number): DropReason | undefined {
