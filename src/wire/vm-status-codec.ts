@@ -64,6 +64,7 @@ export const exitMapping = mapModel<VmExit>().to(VmExitSchema, {
   cause: exitCause,
   exitCode: orUndefined(),
   signal: orUndefined(),
+  hangTime: omitEmpty(),
   detail: { ...unchanged<string>(), toWire: (detail: string) => detail.slice(-MAXIMUM_EXIT_DETAIL_LENGTH) },
 });
 
@@ -72,7 +73,10 @@ const keptVmMapping = mapModel<KeptVm>().to(KeptVmRecordSchema, {
 });
 
 const publicRules = {
-  liveness: mapModel<VmLiveness>().to(VmLivenessSchema, { state: orElse(oneOf(livenessStates), "excused") }),
+  liveness: mapModel<VmLiveness>().to(VmLivenessSchema, {
+    state: orElse(oneOf(livenessStates), "excused"),
+    changeTime: omitEmpty(),
+  }),
   state: orElse(vmStateCodec, "pending"),
   readiness: orUndefined(readinessCodec),
   lastExit: orUndefined(exitMapping),

@@ -23,8 +23,9 @@ export function guestEnded(
     readyForMs: healthyFromMs === undefined ? undefined : now.monotonicMs - healthyFromMs,
   };
   // Only the node knows how the check has failed.
-  const detail = (reported.cause === "liveness_failed" && observed.machine?.liveness?.message) || reported.detail;
-  const { exit, consecutiveReboots } = judgeReboot({ ...reported, detail }, history);
+  const check = reported.cause === "liveness_failed" ? observed.machine?.liveness : undefined;
+  const hang = check && { detail: check.message || reported.detail, hangTimeMs: check.changeTimeMs };
+  const { exit, consecutiveReboots } = judgeReboot({ ...reported, ...hang }, history);
   const plan = planRestart({ policy: assignment.spec.restartPolicy, exit, history });
   const generation = observed.observedGeneration;
   const ended: VmObservation = {

@@ -4,7 +4,7 @@ import { hasSameContent } from "#base/same-content.ts";
 import { NOT_NEEDED, succeeds, withDeadline } from "#base/waiting.ts";
 import { vmLivenessFailures } from "#gen/telemetry/metrics.ts";
 import { vmEndHung } from "#gen/telemetry/spans.ts";
-import { hasLivenessCheck, type VmLiveness } from "#model/liveness/liveness.ts";
+import { hasLivenessCheck, type VmLiveness, withChangeTime } from "#model/liveness/liveness.ts";
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import type { Machine } from "#runtime/runtime.ts";
@@ -39,10 +39,11 @@ function startWatch(environment: VmEnvironment, vm: SupervisedVm, assignment: Vm
   const machine = machineOf(vm);
   const startTimeoutMs = bootTimeoutOf(assignment, capabilities.accelerator);
 
-  function report(liveness: VmLiveness): void {
-    const { state } = liveness;
+  function report(result: VmLiveness): void {
+    const { state } = result;
     if (state !== "passing") metrics.bind(vmLivenessFailures, { "blixard.vm.liveness": state }).add(1);
     const { observed } = vm.life;
+    const liveness = withChangeTime(observed.machine?.liveness, result, Math.round(clock.now()));
     if (observed.machine === undefined || hasSameContent(observed.machine.liveness, liveness)) return;
     vm.observe({ ...observed, machine: { ...observed.machine, liveness } });
   }

@@ -1,6 +1,7 @@
 /** What the leader has seen happen to the members of a group or a service, and when none of them served. Pure. */
 import { isWithinLast } from "#base/clock.ts";
 import { hasSameContent } from "#base/same-content.ts";
+import { failsLiveness } from "../liveness/liveness.ts";
 import { PROVING_MS, type ServingPhase, type Standing } from "../network/serving.ts";
 import { exitMeanings } from "../vm/vm-exit.ts";
 import { exitsOf } from "../vm/vm-history.ts";
@@ -172,10 +173,14 @@ function changesOf(
   const hasServed = known?.phase === "serving";
   if (known === undefined) add("joined", 0, nowMs);
   // A report from before the last event is not the cause. A label or a check may have changed instead.
-  const reportedMs = Math.max(status.stateTimeMs, ...(status.checks ?? []).map(({ timeMs }) => timeMs));
+  const livenessMs = status.liveness?.changeTimeMs;
+  const checkTimesMs = (status.checks ?? []).map(({ timeMs }) => timeMs);
+  const reportedMs = Math.max(status.stateTimeMs, livenessMs ?? 0, ...checkTimesMs);
   const causeMs = reportedMs > earliestMs ? reportedMs : nowMs;
   if (hasServed && (phase !== "serving" || end !== undefined)) {
-    const timeMs = unseenMs ?? end?.timeMs ?? member.deathTimeMs ?? (phase === "unhealthy" ? causeMs : nowMs);
+    const hangTimeMs = failsLiveness(status) ? livenessMs : undefined;
+    const timeMs =
+      unseenMs ?? end?.timeMs ?? hangTimeMs ?? member.deathTimeMs ?? (phase === "unhealthy" ? causeMs : nowMs);
     add("not_serving", -1, timeMs, end?.reason ?? member.problem, known.nodeId);
   } else if (troubles.has(phase) && phase !== known?.phase) add("failing", 0, nowMs, member.problem);
   if (phase === "serving" && (!hasServed || end !== undefined)) add("serving", 1, causeMs);
@@ -197,7 +202,7 @@ function findEnd({ vm: { placement, status }, deathTimeMs }: ObservedMember, kno
   const isWithMachine = first.cause === "host_rebooted";
   // Nobody knows whether it has served between several exits.
   const doubt = isWithMachine ? "earlier" : missed.length > 1 ? "later" : undefined;
-  return { timeMs: first.timeMs, reason: exitMeanings[first.cause].message, isWithMachine, doubt };
+  return { timeMs: first.hangTimeMs ?? first.timeMs, reason: exitMeanings[first.cause].message, isWithMachine, doubt };
 }
 
 /** @param servingCount the number of members that serve after the changes */

@@ -17,6 +17,8 @@ export interface VmLiveness {
   readonly message: string;
   /** The check of this guest has passed at least once. */
   readonly hasPassed: boolean;
+  /** When the check last began to pass, or to fail by the guest's own fault. The store may learn that much later. */
+  readonly changeTimeMs?: number | undefined;
 }
 
 /** These are fields of a VM. */
@@ -44,6 +46,13 @@ export function probeIntervalOf(settings: LivenessSettings): number {
 /** Says whether the check fails by the guest's own fault. */
 export function failsLiveness({ liveness }: { readonly liveness?: VmLiveness | undefined }): boolean {
   return liveness?.state === "failing" || liveness?.state === "waiting" || liveness?.state === "hung";
+}
+
+/** Gives the result of a probe the time of the last change. */
+export function withChangeTime(before: VmLiveness | undefined, next: VmLiveness, nowMs: number): VmLiveness {
+  const letsServe = (liveness: VmLiveness): boolean => liveness.state !== "starting" && !failsLiveness({ liveness });
+  const isSame = before !== undefined && letsServe(before) === letsServe(next);
+  return { ...next, changeTimeMs: (isSame ? before.changeTimeMs : undefined) ?? nowMs };
 }
 
 export function livenessWarningOf(liveness: VmLiveness | undefined): string | undefined {

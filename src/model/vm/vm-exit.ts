@@ -45,6 +45,8 @@ export interface VmExit {
   readonly detail: string;
   /** The node has ended the guest on request, for example for a restart or a drain. */
   readonly requested?: boolean | undefined;
+  /** With `liveness_failed`, the check has failed since then. */
+  readonly hangTimeMs?: number | undefined;
 }
 
 /** Maximum number of characters in `VmExit.detail`. */

@@ -1,8 +1,10 @@
 /** A liveness check restarts a guest that hangs, unless the restart could not help. */
 import assert from "node:assert/strict";
+import { timestampMs } from "@bufbuild/protobuf/wkt";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { vmRestarts } from "#gen/telemetry/metrics.ts";
+import { loseQuorum } from "../world/cluster.ts";
 import { STORE } from "../world/remote-store.ts";
 import { type Scene, scenario } from "./scene.ts";
 
@@ -163,3 +165,29 @@ scenario("a release does not pass a version whose liveness check never passes", 
   assert.equal(assigned?.goodVersion, 1);
   assert.equal(scene.boots, 3);
 });
+
+for (const [outcome, waitMs] of [
+  ["still hangs", 120_000],
+  ["was restarted", 400_000],
+] as const) {
+  scenario(`an outage counts from a hang without a quorum, if the member ${outcome}`, async (scene) => {
+    await scene.settle(
+      scene.client(GroupService).createGroup({ name: "web", spec: { count: 1, vm: { image: "small", ...CHECK } } }),
+    );
+    await scene.pass();
+    const restoreQuorum = loseQuorum(scene.cluster);
+    await scene.pass(30_000);
+    const hangMs = scene.cluster.clock.now();
+    setHung(scene, true);
+    await scene.pass(waitMs);
+    restoreQuorum();
+    await scene.pass(90_000);
+    const { outages } = await scene.client(ExplainService).explainGroup({ name: "web" });
+    const lateMs = outages.map(({ startTime }) => timestampMs(startTime ?? assert.fail()) - hangMs);
+    // The next probe begins within 5 s, and may take 10 s.
+    assert.ok(
+      lateMs.length === 1 && lateMs.every((ms) => ms >= 0 && ms <= 16_000),
+      `it is late by ${lateMs.join()} ms`,
+    );
+  });
+}
