@@ -42,20 +42,23 @@ export interface FolderAccess {
   open(call: FolderCall, opening: Opening): Promise<OpenFolder>;
   /** @throws BlixardError also BACKUP_TARGET_TAKEN */
   refuseTargetAbove(call: FolderCall): Promise<void>;
+  /** Removes the folder if it has only empty folders of a former target. Resolves with whether it is gone. */
+  removeEmpty(call: FolderCall): Promise<boolean>;
 }
 
-export interface OpenerTask {
-  readonly path: string;
-  /** Without it, the opener only looks for a target above the path. */
-  readonly opening?: Opening | undefined;
-}
+type OpenerWork =
+  | { readonly kind: "look_above" | "remove_empty" }
+  | { readonly kind: "open"; readonly opening: Opening };
+
+export type OpenerTask = OpenerWork & { readonly path: string };
 
 const answerSchema = z.discriminatedUnion("kind", [
-  z.object({ kind: z.literal("done") }),
+  z.object({ kind: z.enum(["done", "kept"]) }),
   z.object({ kind: z.literal("opened"), descriptor: z.int(), copiedNames: z.array(z.string()) }),
   errorMessageSchema,
 ]);
 export type OpenerAnswer = z.output<typeof answerSchema>;
+type Outcome = OpenFolder | "done" | "kept";
 
 /** The check of a new target has a little more time, so its error can name the folder. */
 const TIMEOUT_MS = 20_000;
@@ -68,12 +71,12 @@ export function createFolderAccess(clock: Clock): FolderAccess {
   /** Each path has one opener at a time, so one that hangs takes one slot. */
   const running = new Map<string, Promise<unknown>>();
 
-  async function ask({ path, project }: FolderCall, opening: Opening | undefined, signal: AbortSignal) {
+  async function ask({ path, project }: FolderCall, work: OpenerWork, signal: AbortSignal) {
     for (let other = running.get(path); other !== undefined; other = running.get(path))
       await unlessAborted(other, signal);
-    const outcome = Promise.withResolvers<OpenFolder | undefined>();
+    const outcome = Promise.withResolvers<Outcome>();
     async function runOpener(): Promise<void> {
-      const opener = await startOpener({ path, opening });
+      const opener = await startOpener({ path, ...work });
       await takeFolder(opener, path, signal).then(outcome.resolve, outcome.reject);
       opener.kill("SIGKILL");
       await opener.ended;
@@ -83,20 +86,21 @@ export function createFolderAccess(clock: Clock): FolderAccess {
     return outcome.promise;
   }
 
-  const askInTime = (call: FolderCall, opening?: Opening): Promise<OpenFolder | undefined> =>
+  const askInTime = (call: FolderCall, work: OpenerWork): Promise<Outcome> =>
     withDeadline(clock, TIMEOUT_MS, call.signal, (limited) =>
-      ask(call, opening, limited).catch((error: unknown) => {
+      ask(call, work, limited).catch((error: unknown) => {
         throw limited.aborted && !call.signal.aborted ? silent(call.path) : error;
       }),
     );
 
   return {
     async open(call, opening) {
-      const folder = await askInTime(call, opening);
-      if (folder === undefined) throw new BlixardError("INTERNAL", `the opener has not opened ${call.path}`);
+      const folder = await askInTime(call, { kind: "open", opening });
+      if (typeof folder === "string") throw new BlixardError("INTERNAL", `the opener has not opened ${call.path}`);
       return folder;
     },
-    refuseTargetAbove: async (call) => void (await askInTime(call)),
+    refuseTargetAbove: async (call) => void (await askInTime(call, { kind: "look_above" })),
+    removeEmpty: async (call) => (await askInTime(call, { kind: "remove_empty" })) === "done",
   };
 }
 
@@ -112,8 +116,7 @@ function startOpener(task: OpenerTask): Promise<ChildHandle> {
   });
 }
 
-/** Resolves with undefined if the opener has only looked. */
-async function takeFolder(opener: ChildHandle, path: string, signal: AbortSignal): Promise<OpenFolder | undefined> {
+async function takeFolder(opener: ChildHandle, path: string, signal: AbortSignal): Promise<Outcome> {
   const line = Promise.withResolvers<string>();
   if (opener.stdout !== undefined) readLines(opener.stdout, MAXIMUM_LINE_BYTES, line.resolve);
   const text = await unlessAborted(Promise.race([line.promise, opener.exited.then(() => "")]), signal);
@@ -125,7 +128,7 @@ async function takeFolder(opener: ChildHandle, path: string, signal: AbortSignal
     });
   }
   if (answer.kind === "error") throw toError(answer);
-  if (answer.kind === "done") return undefined;
+  if (answer.kind !== "opened") return answer.kind;
   const handle = await open(`/proc/${opener.pid}/fd/${answer.descriptor}`, O_PATH);
   return { path, descriptor: handle.fd, copiedNames: answer.copiedNames, [Symbol.asyncDispose]: () => handle.close() };
 }

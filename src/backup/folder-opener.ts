@@ -5,8 +5,8 @@
  * The worker has a fixed user, because nodes share folder targets. The node gives it only new or empty folders, because
  * a user who names a target must not change the owner of other people's files.
  */
-import { chown, lstat, stat, statfs } from "node:fs/promises";
-import { dirname } from "node:path";
+import { chown, lstat, rmdir, stat, statfs } from "node:fs/promises";
+import { basename, dirname } from "node:path";
 import { causeChain, toBlixardError } from "#base/errors.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import { succeeds } from "#base/waiting.ts";
@@ -15,6 +15,9 @@ import type { JailUser } from "#process/jail/user-ids.ts";
 import type { OpenerAnswer, OpenerTask, Opening } from "./folder-access.ts";
 import { FOLDER_MODE, openTargetFolder, toTargetError } from "./stores/folder-store.ts";
 import { nestedTarget, OWN_NAMES, SYSTEM_FOLDER, TARGET_FILE, targetGone } from "./stores/object-store.ts";
+
+/** The deepest folders of a target are those in `chunks`. */
+const FOLDER_LEVELS = 2;
 
 async function refuseTargetAbove(path: string): Promise<void> {
   for (let above = dirname(path); above !== "/"; above = dirname(above)) {
@@ -51,11 +54,36 @@ async function listCopyOfRoot(folder: ForeignFolder): Promise<readonly string[]>
   return names.includes(TARGET_FILE) ? names.filter((name) => OWN_NAMES.has(name)) : [];
 }
 
+/** The worker cannot remove the folder in which it is jailed. Only `rmdir` is used, so no file can be lost. */
+async function removeEmpty(path: string): Promise<boolean> {
+  try {
+    await using parent = await openTargetFolder(dirname(path));
+    await using folder = await parent.openFolder(basename(path));
+    const names = await folder.list();
+    if (names.some((name) => name === TARGET_FILE || !OWN_NAMES.has(name))) return false;
+    await removeFolders(folder, FOLDER_LEVELS);
+    await parent.at(basename(path), rmdir);
+    return true;
+  } catch (error) {
+    return systemCodeOf(error) === "ENOENT";
+  }
+}
+
+async function removeFolders(folder: ForeignFolder, levels: number): Promise<void> {
+  for (const name of await folder.list()) {
+    await using inner = await folder.openFolder(name);
+    if (levels > 1) await removeFolders(inner, levels - 1);
+    await folder.at(name, rmdir);
+  }
+}
+
 /** The garbage collector would close a folder that nothing refers to. */
 const kept = new AsyncDisposableStack();
 
-async function perform({ path, opening }: OpenerTask): Promise<OpenerAnswer> {
-  if (opening === undefined) return refuseTargetAbove(path).then(() => ({ kind: "done" }));
+async function perform(task: OpenerTask): Promise<OpenerAnswer> {
+  if (task.kind === "remove_empty") return { kind: (await removeEmpty(task.path)) ? "done" : "kept" };
+  if (task.kind !== "open") return refuseTargetAbove(task.path).then(() => ({ kind: "done" }));
+  const { path, opening } = task;
   const folder = kept.use(await openPlace(path, opening));
   // The worker says what to do if a file server refuses this.
   const copiedNames = opening.mayCreate ? await listCopyOfRoot(folder).catch(() => []) : [];

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { mkdir, readdir, symlink } from "node:fs/promises";
+import { mkdir, readdir, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { archive } from "#test/support/archive-contract.ts";
-import { call, folderTarget, folders, temporaryFolder } from "#test/support/archive-scene.ts";
+import { aRequest, call, chunksOf, folderTarget, folders, temporaryFolder } from "#test/support/archive-scene.ts";
 import { outcomesOf } from "#test/support/outcomes.ts";
 import { withinRoots } from "./within-roots.ts";
 
@@ -37,4 +37,25 @@ test("of two targets that are created in each other at the same time, at most on
   const { prepare } = withinRoots(archive, { roots: [root], dataDirectory: "/var/lib/blixard" }, folders);
   const outcomes = await outcomesOf(["a", "a/b"].map((path) => prepare(folderTarget(join(root, path)), call)));
   assert.match(outcomes.join("\n"), /(lies in|contains) another backup target/);
+});
+
+test("a cleared target loses its folder, unless that has backups or other files, or is a root", async (context) => {
+  const [root, source] = [await temporaryFolder(context), await temporaryFolder(context)];
+  const limited = withinRoots(archive, { roots: [root], dataDirectory: "/var/lib/blixard" }, folders);
+  const clear = async (path: string) => (await limited.removeIfEmpty(folderTarget(path), call)).isRemoved;
+  const [used, shared] = [join(root, "used"), join(root, "shared")];
+  await archive.prepare(folderTarget(used), call);
+  await archive.write(folderTarget(used), await aRequest(source, "one", chunksOf("a b")), call);
+  assert.equal(await clear(used), false);
+  await archive.delete(folderTarget(used), ["one"], call);
+  assert.deepEqual([await clear(used), await clear(used), await readdir(root)], [true, true, []]);
+
+  await archive.prepare(folderTarget(shared), call);
+  await writeFile(join(shared, "notes"), "mine");
+  assert.deepEqual([await clear(shared), (await readdir(shared)).includes("notes")], [true, true]);
+
+  const wide = withinRoots(archive, { roots: [used], dataDirectory: "/var/lib/blixard" }, folders);
+  await archive.prepare(folderTarget(used), call);
+  assert.deepEqual(await wide.removeIfEmpty(folderTarget(used), call), { isRemoved: true });
+  assert.ok((await readdir(root)).includes("used"));
 });

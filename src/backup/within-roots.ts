@@ -1,5 +1,6 @@
 /**
- * Keeps folder targets below the roots that this node's administrator has named, and out of each other.
+ * Keeps folder targets below the roots that this node's administrator has named, and out of each other. It also
+ * removes the folder of a cleared target, unless that is a root.
  *
  * The roots are in the node's configuration, so no call of the API can widen them.
  */
@@ -30,7 +31,18 @@ export function withinRoots(archive: Archive, roots: FolderRoots, folders: Folde
     await lookAbove(target, call);
     return result;
   };
-  return adaptTargets({ ...archive, prepare }, (target) => {
+
+  const removeIfEmpty: Archive["removeIfEmpty"] = async (target, call) => {
+    const { location, project } = target;
+    if (location.kind !== "folder" || roots.roots.includes(location.path)) return archive.removeIfEmpty(target, call);
+    const folder = { path: location.path, project, signal: call.signal };
+    // After an earlier call, a worker would miss the folder.
+    if (await folders.removeEmpty(folder)) return { isRemoved: true };
+    const result = await archive.removeIfEmpty(target, call);
+    if (result.isRemoved) await folders.removeEmpty(folder);
+    return result;
+  };
+  return adaptTargets({ ...archive, prepare, removeIfEmpty }, (target) => {
     if (target.location.kind === "folder") requireRoot(target.location.path, roots);
     return target;
   });

@@ -211,12 +211,8 @@ async function passAllSteps(context: TestContext, cluster: TestCluster): Promise
 
   await waitForInventory(nodesOf(cluster), before);
   assert.equal(await bootId(), bootIdBefore);
-  const entries = await readdir(place, { recursive: true, withFileTypes: true });
-  assert.deepEqual(
-    entries.filter((entry) => entry.isFile()).map(({ name }) => name),
-    ["blixard-backup.json"],
-  );
-  assert.ok(outcome.steps.at(-1)?.message.endsWith(`you can delete ${place}/${outcome.project}`));
+  assert.deepEqual(await readdir(place), []);
+  assert.ok(outcome.steps.at(-1)?.message.endsWith("is removed with all that it had"));
 }
 
 async function failEachStep(context: TestContext, cluster: TestCluster): Promise<void> {

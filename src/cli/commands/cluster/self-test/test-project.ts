@@ -64,7 +64,7 @@ export async function removeProject(
   await retryWhile(retries, mayRetry, async () => {
     await endJobs(context);
     await removeVms(context);
-    for (const place of await removeBackups(context)) places.add(place);
+    await removeBackups(context, places);
     await removeDisks(context);
     for (const { metadata } of (await node.client(NetworkService).listNetworks({})).items)
       await node.client(NetworkService).deleteNetwork({ name: metadata?.name ?? "" });
@@ -96,29 +96,27 @@ async function removeVms(context: StepContext): Promise<void> {
   for (const vm of deleted) await waitForVm(context, context.limit, "deleted", vm);
 }
 
-/** Resolves with the places of the deleted targets that still have their file. */
-async function removeBackups(context: StepContext): Promise<readonly string[]> {
+/** @param places keeps those of the deleted targets that still have their file */
+async function removeBackups(context: StepContext, places: Set<string>): Promise<void> {
   const { node, limit } = context;
   const backups = node.client(BackupService);
   const { items } = await node.client(BackupTargetService).listBackupTargets({});
-  const remaining = [];
   for (const { metadata, spec } of items) {
     const [target, place] = [metadata?.name ?? "", spec?.url ?? ""];
-    // A folder would stay all the same, so `removeFolder` is for those. The prune reports what is wrong with a bucket.
+    // The prune reports what is wrong with a place.
     const clear = async (): Promise<boolean> =>
-      place.startsWith("s3:") &&
       (await backups.clearBackupTarget({ name: target }, { timeoutMs: 0 }).catch(() => undefined))?.isRemoved === true;
+    places.delete(place);
     // An earlier attempt may have cleared it, and then it cannot be listed.
     if (!(await clear())) {
       for (const { id } of (await backups.listBackups({ target, refresh: true })).backups)
         await followJob(context, limit, await backups.deleteBackup({ name: id, target }));
       // A backup that has failed leaves chunks.
       await followJob(context, limit, await backups.pruneBackups({ name: target }));
-      if (!(await clear())) remaining.push(place);
+      if (!(await clear())) places.add(place);
     }
     await node.client(BackupTargetService).deleteBackupTarget({ name: target });
   }
-  return remaining;
 }
 
 async function removeDisks({ node }: StepContext): Promise<void> {
@@ -128,7 +126,7 @@ async function removeDisks({ node }: StepContext): Promise<void> {
     await node.client(TrashService).purgeFromTrash({ item: id });
 }
 
-/** A worker cannot delete the folder in which it is jailed. On a node, this command can do that. */
+/** The cluster cannot clear a folder whose target it has refused. On a node, this command can do that. */
 async function removeFolder({ node }: StepContext, place: string, project: string): Promise<boolean> {
   if (node.address?.kind !== "unix" || !place.startsWith("/") || basename(place) !== project) return false;
   async function remove(): Promise<void> {
