@@ -15,7 +15,14 @@ export function resourcesOf({ spec, imageDiskBytes }: Pick<VmIntent, "spec" | "i
   };
 }
 
-/** Its volumes count as its disks. */
+/** Its volumes count as its disks. While its earlier settings may return, it keeps their vCPUs and memory. */
 export function resourcesOfVm(vm: Pick<Vm, "intent" | "placement">): NodeResources {
-  return resourcesOf({ spec: effectiveSpecOf(vm), imageDiskBytes: vm.intent.imageDiskBytes });
+  const own = resourcesOf({ spec: effectiveSpecOf(vm), imageDiskBytes: vm.intent.imageDiskBytes });
+  const earlier = vm.intent.release?.earlier?.spec;
+  if (earlier === undefined) return own;
+  return {
+    ...own,
+    vcpus: Math.max(own.vcpus, earlier.vcpus),
+    memoryBytes: Math.max(own.memoryBytes, earlier.memoryBytes),
+  };
 }

@@ -265,7 +265,9 @@ function targetsOf(vm: Vm | undefined): string {
 
 /** An update has changed what the VM takes from its node, or what others need next to them. */
 function hasOtherNeeds(before: Vm | undefined, after: Vm | undefined): boolean {
-  if (before === undefined || after === undefined || effectiveSpecOf(before) === effectiveSpecOf(after)) return false;
+  if (before === undefined || after === undefined) return false;
+  if (effectiveSpecOf(before) === effectiveSpecOf(after) && before.intent.release === after.intent.release)
+    return false;
   const needsOf = (vm: Vm) => [resourcesOfVm(vm), vm.intent.spec.labels];
   return !isDeepStrictEqual(needsOf(before), needsOf(after));
 }

@@ -255,3 +255,20 @@ scenario("a setting that a request resets has its default after the next restart
   const { spec } = await scene.vm("db");
   assert.deepEqual([spec?.vcpus, spec?.antiAffinity], [1, []]);
 });
+
+for (const isGood of [false, true]) {
+  const end = isGood ? "until its new settings are good" : "for its way back";
+  scenario(`a VM that shrinks keeps its room ${end}`, ONE, async (scene) => {
+    const capacityBytes = scene.cluster.view().node("node-1")?.capacity.memoryBytes ?? assert.fail();
+    const large = { memoryBytes: BigInt(capacityBytes) };
+    await scene.createVm("db", large);
+    await release(scene, { memoryBytes: 256n * MEBIBYTE });
+    await scene.vms.createVm({ name: "other", spec: { image: "small", memoryBytes: 256n * MEBIBYTE } });
+    await scene.pass(2_000);
+    await scene.expectVm("other", { state: "pending" });
+    if (!isGood) await crash(scene);
+    await scene.pass();
+    await scene.expectVm("db", { state: "running", spec: isGood ? {} : large });
+    await scene.expectVm("other", { state: isGood ? "running" : "pending" });
+  });
+}
