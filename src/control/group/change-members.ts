@@ -4,7 +4,7 @@ import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError } from "#base/errors.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
 import { mayOverlap } from "#kinds/declared/group/group-spec.ts";
-import { assignedOf } from "#kinds/declared/group/versions.ts";
+import { assignedOf, isInProgress } from "#kinds/declared/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { newVmOf } from "#kinds/vm-settings.ts";
 import { provesCheck } from "#model/vm/ready-patience.ts";
@@ -51,7 +51,8 @@ export function requestsOf(
     (version: GroupVersion): MemberRequest =>
     async ({ vms, newId, signal }) => {
       const overlap = mayOverlap(group.spec, version) && { mayOverlap: true };
-      const check = members.some(({ vm }) => provesCheck(vm)) && { mustPassCheck: true };
+      const wasProved = isInProgress(version) && version.release?.mustPassCheck === true;
+      const check = (wasProved || members.some(({ vm }) => provesCheck(vm))) && { mustPassCheck: true };
       const owner = { kind: groupKind.name, id, name, version: version.number, ...overlap, ...check };
       const vmName = `${name}-v${version.number}-${newId().slice(-SUFFIX_LENGTH)}`;
       try {

@@ -19,6 +19,7 @@ import {
   withState,
 } from "#kinds/declared/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
+import { provesCheck } from "#model/vm/ready-patience.ts";
 import { restartDelayMs } from "#model/vm/restart-policy.ts";
 import { differingFields } from "#model/vm/vm-update.ts";
 import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
@@ -58,7 +59,7 @@ export interface GroupPlan extends MemberChanges {
 
 export function planGroup(facts: GroupFacts): GroupPlan {
   const { members, inTheWay } = facts;
-  const judged = { ...facts.group, assigned: withRound(facts) };
+  const judged = { ...facts.group, assigned: withProvedCheck(withRound(facts), members) };
   const group = { ...judged, assigned: withNextState({ ...facts, group: judged }) };
   const rejected = group.assigned.versions.filter(hasEndedAtCanary).map(({ number }) => number);
   const usual = planMembers({ ...goalOf({ ...facts, group }), rejected }, members);
@@ -116,6 +117,16 @@ function withRound({ group, members, round }: GroupFacts): GroupAssigned {
     return evidence === release.evidence ? assigned : withRelease(assigned, round.version, { ...release, evidence });
   const observed = durationFromMs(Math.round(observedMsOf(version) + Math.min(round.elapsedMs, canary.phaseMs)));
   return withRelease(assigned, round.version, { ...release, evidence, observed });
+}
+
+/** The only old member may stop before its successor is created, so the release remembers what it has proved. */
+function withProvedCheck(assigned: GroupAssigned, members: readonly Member[]): GroupAssigned {
+  const [version] = assigned.versions;
+  const release = version?.release;
+  if (version === undefined || release === undefined || !isInProgress(version) || release.mustPassCheck === true)
+    return assigned;
+  const isProved = members.some((member) => member.version !== version.number && provesCheck(member.vm));
+  return isProved ? withRelease(assigned, version.number, { ...release, mustPassCheck: true }) : assigned;
 }
 
 function withNextState(facts: GroupFacts): GroupAssigned {

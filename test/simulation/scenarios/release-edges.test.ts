@@ -308,3 +308,19 @@ scenario("a canary that was replaced gets no further members while the first ver
   await web.expectSuccess();
   assert.equal(web.reachOf(2), 1);
 });
+
+scenario(
+  "a check that has passed judges the next version, also if the only member stops first",
+  ALONE,
+  async (scene) => {
+    await scene.importImage("app");
+    const vm = { image: "app", commandLine: "", readyPatience: { seconds: 60n } };
+    const web = await startWeb(scene, { count: 1, surge: 0 }, vm);
+    const mustPass = (version: number) =>
+      web.members(version).map(({ intent }) => intent.owner?.mustPassCheck === true);
+    assert.deepEqual(mustPass(1), [false]);
+    await web.update({ vm: { vcpus: 2 } });
+    await web.untilOnly(2);
+    assert.deepEqual([web.fewestServing, mustPass(2)], [0, [true]]);
+  },
+);
