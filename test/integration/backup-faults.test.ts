@@ -183,3 +183,14 @@ it("refuses an answer of a worker that has the wrong form", async (context) => {
   await writeFile(entry, `console.log('{"kind":"result","result":{"backups":1}}');`, { mode: 0o644 });
   await assert.rejects(workerArchive({ entry }).list(await newTarget(context), call), /"backups" is not a list/);
 });
+
+it("removes the folder of a target that a worker in the jail has cleared", async (context) => {
+  const [root, source] = [await temporaryFolder(context), await temporaryFolder(context)];
+  const folders = createFolderAccess(createManualClock());
+  const archive = withinRoots(workerArchive(), { roots: [root], dataDirectory: "/var/lib/blixard" }, folders);
+  const target = folderTarget(join(root, "test"));
+  await archive.prepare(target, call);
+  await archive.write(target, await aRequest(source, "one", chunksOf("a b")), call);
+  await archive.delete(target, ["one"], call);
+  assert.deepEqual([await archive.removeIfEmpty(target, call), await readdir(root)], [{ isRemoved: true }, []]);
+});
