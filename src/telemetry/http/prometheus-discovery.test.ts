@@ -39,7 +39,7 @@ describe("the targets for Prometheus", () => {
           __meta_blixard_node_state: "ready",
           __meta_blixard_node_schedulable: "true",
           __meta_blixard_node_server: "true",
-          __meta_blixard_node_version: "0.1.0",
+          __meta_blixard_node_version: "0.2.0",
           __meta_blixard_runtime_driver: "qemu",
           __meta_blixard_runtime_accelerator: "tcg",
           __meta_blixard_cluster_id: "c1",
