@@ -23,6 +23,8 @@ export class FakeCliIo implements CliIo {
   readonly self = ["/usr/bin/blixard"];
   /** Program that replaced the command by exec. */
   successor: Successor | undefined;
+  /** Each command reads the wall clock anew, as a real one does. It may have been set since the tests began. */
+  readonly #originMs = Date.now() - performance.now();
   readonly startTimeMs = this.now();
   readonly randomHex: (bytes: number) => string;
   readonly #interrupt = new AbortController();
@@ -89,7 +91,7 @@ export class FakeCliIo implements CliIo {
   }
 
   now(): number {
-    return performance.timeOrigin + performance.now();
+    return this.#originMs + performance.now();
   }
 }
 
