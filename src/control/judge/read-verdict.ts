@@ -9,7 +9,7 @@ import type { KindView, ObjectOf } from "#kinds/kind.ts";
 import { findCrashLoop } from "#model/vm/crash-loop.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { Verdict } from "./verdict.ts";
-import { standingOf } from "#model/network/serving.ts";
+import { PROVING_MS, standingOf } from "#model/network/serving.ts";
 
 /** For this long after its success, a crash loop takes an apply back. */
 export const PROBATION_MS = 5 * 60_000;
@@ -40,7 +40,7 @@ export function verdictOfVm(vm: Vm, nowMs: number): Verdict {
 
 function judgeLoops(vms: readonly Vm[], nowMs: number): Verdict | undefined {
   for (const vm of vms) {
-    const loop = findCrashLoop(vm, nowMs);
+    const loop = findCrashLoop(vm, nowMs, PROVING_MS);
     if (loop !== undefined) return { kind: "bad", reason: "crash_loop", message: `${vm.intent.name} has ${loop}` };
   }
   return undefined;

@@ -4,7 +4,6 @@
  */
 import { isWithinLast } from "#base/clock.ts";
 import { formatDuration } from "#base/quantity.ts";
-import { PROVING_MS } from "../network/serving.ts";
 import { defaultRestartLimits } from "./restart-policy.ts";
 import { describeExit, isFaultOfGuest, type VmExit } from "./vm-exit.ts";
 import { exitsOf } from "./vm-history.ts";
@@ -72,12 +71,12 @@ function describeLoop(exits: readonly VmExit[], periodMs: number): string | unde
 
 /**
  * Returns a clause such as "ended 4 times in 5m: the program failed". Undefined: the VM is not in a crash loop.
- * Releases are judged by this, so it ends when a guest has run for as long as a release watches it. A first version may
- * end several times while it waits for its database.
+ * Releases are judged by this, and a first version may end several times while it waits for its database.
+ * @param recoveryMs the loop is over when a guest runs this long after the last exit
  */
-export function findCrashLoop(vm: Vm, nowMs: number): string | undefined {
+export function findCrashLoop(vm: Vm, nowMs: number, recoveryMs: number): string | undefined {
   const recent = failuresSinceStart(vm).filter(({ timeMs }) => isWithinLast(CRASH_LOOP.withinMs, timeMs, nowMs));
-  const hasRecovered = vm.status.state === "running" && !isWithinLast(PROVING_MS, recent[0]?.timeMs ?? 0, nowMs);
+  const hasRecovered = vm.status.state === "running" && !isWithinLast(recoveryMs, recent[0]?.timeMs ?? 0, nowMs);
   return describeLoop(hasRecovered ? [] : recent, CRASH_LOOP.withinMs) ?? findProgramLoop(vm, nowMs)?.text;
 }
 
