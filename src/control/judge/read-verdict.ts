@@ -2,6 +2,7 @@
  * Reads the verdicts that the loops of groups and of single VMs have stored. Those loops do all the timing, so a verdict
  * that is pending ends, unless a guest is paused or has no node. A good one turns bad during a crash loop. Pure.
  */
+import { timestampMs } from "@bufbuild/protobuf/wkt";
 import { type Group, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
 import { releaseReason } from "#kinds/declared/group/group-texts.ts";
 import { isInProgress, versionOf } from "#kinds/declared/group/versions.ts";
@@ -9,7 +10,7 @@ import type { KindView, ObjectOf } from "#kinds/kind.ts";
 import { findCrashLoop } from "#model/vm/crash-loop.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { Verdict } from "./verdict.ts";
-import { PROVING_MS, standingOf } from "#model/network/serving.ts";
+import { standingOf } from "#model/network/serving.ts";
 
 /** For this long after its success, a crash loop takes an apply back. */
 export const PROBATION_MS = 5 * 60_000;
@@ -22,7 +23,8 @@ export function verdictOfGroup(view: KindView, group: ObjectOf<Group>, number: n
   if (isInProgress(version)) return { kind: "pending", ...stored };
   if (version.release.state !== ReleaseState.SUCCEEDED) return { kind: "bad", ...stored };
   const members = view.vmsOwnedBy(group.metadata.id).filter(({ intent }) => intent.owner?.version === number);
-  return judgeLoops(members, nowMs) ?? { kind: "good", ...stored };
+  const { stateTime } = version.release;
+  return judgeLoops(members, nowMs, stateTime && timestampMs(stateTime)) ?? { kind: "good", ...stored };
 }
 
 export function verdictOfVm(vm: Vm, nowMs: number): Verdict {
@@ -35,12 +37,12 @@ export function verdictOfVm(vm: Vm, nowMs: number): Verdict {
     return { kind: "bad", reason: release.fault ?? "failed", message: release.reason };
   const lacksNode = vm.intent.desiredState === "running" && (phase === "lost" || phase === "unplaced");
   if (lacksNode) return { kind: "pending", reason: phase === "lost" ? "lost" : "no_room", message: problem };
-  return judgeLoops([vm], nowMs) ?? { kind: "good", reason: "serving", message: "" };
+  return judgeLoops([vm], nowMs, vm.intent.provedTimeMs) ?? { kind: "good", reason: "serving", message: "" };
 }
 
-function judgeLoops(vms: readonly Vm[], nowMs: number): Verdict | undefined {
+function judgeLoops(vms: readonly Vm[], nowMs: number, provedTimeMs: number | undefined): Verdict | undefined {
   for (const vm of vms) {
-    const loop = findCrashLoop(vm, nowMs, PROVING_MS);
+    const loop = findCrashLoop(vm, nowMs, provedTimeMs);
     if (loop !== undefined) return { kind: "bad", reason: "crash_loop", message: `${vm.intent.name} has ${loop}` };
   }
   return undefined;

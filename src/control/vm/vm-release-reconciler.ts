@@ -52,7 +52,8 @@ export function createVmReleaseReconciler(options: VmReleaseOptions): Reconciler
   async function follow(stored: Versioned<VmIntent>, verdict: Verdict, signal: AbortSignal) {
     const { release } = stored.value;
     if (verdict.kind === "bad") return goBack(stored, verdict, signal);
-    if (verdict.kind === "good") return vms.replace(stored, { ...stored.value, release: undefined }, { signal });
+    if (verdict.kind === "good")
+      return vms.replace(stored, { ...stored.value, release: undefined, provedTimeMs: clock.now() }, { signal });
     const reason = isAboutRequests(verdict.reason) ? verdict.message : "";
     if (release?.state !== "proving" || release.reason === reason) return undefined;
     return vms.replace(stored, { ...stored.value, release: { ...release, reason } }, { signal });

@@ -2,7 +2,7 @@
  * Decides whether a guest keeps ending, or one of its programs keeps failing. Between two failures, the state of such a VM
  * looks as good as any. Pure.
  */
-import { isWithinLast } from "#base/clock.ts";
+import { isInFuture, isWithinLast } from "#base/clock.ts";
 import { formatDuration } from "#base/quantity.ts";
 import { defaultRestartLimits } from "./restart-policy.ts";
 import { describeExit, isFaultOfGuest, type VmExit } from "./vm-exit.ts";
@@ -71,13 +71,15 @@ function describeLoop(exits: readonly VmExit[], periodMs: number): string | unde
 
 /**
  * Returns a clause such as "ended 4 times in 5m: the program failed". Undefined: the VM is not in a crash loop.
- * Releases are judged by this, and a first version may end several times while it waits for its database.
- * @param recoveryMs the loop is over when a guest runs this long after the last exit
+ * Releases are judged by this, so it ends soon.
+ * @param provedTimeMs the release has accepted the exits until then, as those of a program that waits for its database
  */
-export function findCrashLoop(vm: Vm, nowMs: number, recoveryMs: number): string | undefined {
-  const recent = failuresSinceStart(vm).filter(({ timeMs }) => isWithinLast(CRASH_LOOP.withinMs, timeMs, nowMs));
-  const hasRecovered = vm.status.state === "running" && !isWithinLast(recoveryMs, recent[0]?.timeMs ?? 0, nowMs);
-  return describeLoop(hasRecovered ? [] : recent, CRASH_LOOP.withinMs) ?? findProgramLoop(vm, nowMs)?.text;
+export function findCrashLoop(vm: Vm, nowMs: number, provedTimeMs = 0): string | undefined {
+  const sinceMs = isInFuture(provedTimeMs, nowMs) ? 0 : provedTimeMs;
+  const recent = failuresSinceStart(vm).filter(
+    ({ timeMs }) => timeMs > sinceMs && isWithinLast(CRASH_LOOP.withinMs, timeMs, nowMs),
+  );
+  return describeLoop(recent, CRASH_LOOP.withinMs) ?? findProgramLoop(vm, nowMs)?.text;
 }
 
 /** Users see this. It lasts when the pauses before the restarts have become too long for `findCrashLoop`. */

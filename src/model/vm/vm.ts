@@ -164,6 +164,8 @@ export interface VmIntent extends VmSettings {
   /** The guest has started with the other settings. These replace them when a user starts or restarts the VM. */
   readonly pending?: VmSettings | undefined;
   readonly release?: VmRelease | undefined;
+  /** Its last release has succeeded at this time. */
+  readonly provedTimeMs?: number | undefined;
   /**
    * `requested`: the last request was to suspend it. `earlier`: it was only started or stopped since. A start can fail, so
    * only its node knows whether the memory is still saved.
