@@ -1,7 +1,7 @@
 // Generated from images/agent by its build.ts. Do not edit.
 
 export const agentCompiler = "gcc (Debian 12.2.0-14+deb12u1) 12.2.0 for x86_64-linux-gnu";
-export const agentBuildSum = "c4c2e4c641f1654bfc048bc3a7113a5e30127234ef1486aabe0e257289a6065f";
+export const agentBuildSum = "97237e5c2463c49d4d464e3a1080ee6b86b931f1e9356a3734f46af07de77de4";
 
 /** A static program for x86-64, in base64. */
 export const agentProgram = [
