@@ -38,3 +38,19 @@ test("a command that cleans up after a lost terminal survives its second SIGHUP"
   const { status, signal } = spawnSync(process.execPath, ["--input-type=module", "-e", code], { timeout: 60_000 });
   assert.deepEqual([status, signal], [0, null]);
 });
+
+test("a command that runs through the sleep of a laptop knows the time afterwards", () => {
+  const code = `
+    import { createProcessIo } from ${JSON.stringify(resolve(import.meta.dirname, "io.ts"))};
+    let timeMs = 1_700_000_000_000;
+    Date.now = () => timeMs;
+    process.uptime = () => 1;
+    const io = createProcessIo();
+    timeMs += 8 * 3_600_000;
+    console.log(JSON.stringify([io.startTimeMs, io.now()]));
+    io.exit(0);
+  `;
+  const options = { encoding: "utf8", timeout: 60_000 } as const;
+  const { stdout } = spawnSync(process.execPath, ["--input-type=module", "-e", code], options);
+  assert.deepEqual(JSON.parse(stdout), [1_699_999_999_000, 1_700_028_800_000]);
+});

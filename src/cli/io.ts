@@ -3,6 +3,7 @@ import { randomBytes } from "node:crypto";
 import { fstatSync, writeFileSync } from "node:fs";
 import { isatty } from "node:tty";
 import { BlixardError } from "#base/errors.ts";
+import { followWallClock } from "#base/follow-wall-clock.ts";
 import type { Environment } from "#config/paths.ts";
 import { exitCodes, OutputClosedError } from "./failure.ts";
 
@@ -54,7 +55,7 @@ export interface CliIo {
   endAtOnce(): void;
   /** Start of the process, Unix time in ms with fractions. */
   readonly startTimeMs: number;
-  /** Unix time in ms, with fractions. */
+  /** Unix time in ms, with fractions. It jumps when the machine has slept or its clock is set. */
   now(): number;
   randomHex(bytes: number): string;
 }
@@ -72,7 +73,9 @@ export function createProcessIo(): CliIo & { readonly exit: (code: number) => vo
   let stderr: OutputStream | undefined;
   let stdin: InputStream | undefined;
   // `performance` would be simpler, but Node.js takes time to load it.
-  const startTimeMs = Date.now() - process.uptime() * 1000;
+  const uptimeMs = (): number => process.uptime() * 1000;
+  const now = followWallClock(() => Date.now(), uptimeMs);
+  const startTimeMs = now() - uptimeMs();
   const onSignal = (signal: NodeJS.Signals): void => {
     if (interrupt.signal.aborted) endBySignal(signal);
     else interrupt.abort();
@@ -120,7 +123,7 @@ export function createProcessIo(): CliIo & { readonly exit: (code: number) => vo
       process.once("beforeExit", () => process.exit());
     },
     startTimeMs,
-    now: () => startTimeMs + process.uptime() * 1000,
+    now,
     randomHex: (bytes) => randomBytes(bytes).toString("hex"),
   };
 }

@@ -1,26 +1,17 @@
 /** The real clock, for the composition root. */
 import type { Clock } from "#base/clock.ts";
+import { followWallClock } from "#base/follow-wall-clock.ts";
 import { MAXIMUM_TIMER_MS } from "#base/waiting.ts";
 
-/** If the difference to the wall clock exceeds this, the clock was set or the machine slept. */
-const MAXIMUM_DRIFT_MS = 50;
-
 /**
- * Unix time with fractions of a ms that advances evenly. It starts from the wall clock, follows the monotonic clock,
- * and is corrected only if the two diverge.
- *
  * By default, delays do not keep the process alive. A node keeps itself alive until it has stopped; a command that may
  * wait needs `keepsAlive`.
  */
 export function createSystemClock({ keepsAlive = false }: { readonly keepsAlive?: boolean } = {}): Clock {
-  let offsetMs = Date.now() - performance.now();
+  const monotonicMs = (): number => performance.now();
   return {
-    now() {
-      const monotonicMs = performance.now();
-      if (Math.abs(Date.now() - (monotonicMs + offsetMs)) > MAXIMUM_DRIFT_MS) offsetMs = Date.now() - monotonicMs;
-      return monotonicMs + offsetMs;
-    },
-    monotonicMs: () => performance.now(),
+    now: followWallClock(() => Date.now(), monotonicMs),
+    monotonicMs,
     async delay(delayMs, signal) {
       signal?.throwIfAborted();
       for (let leftMs = delayMs; leftMs > 0; leftMs -= MAXIMUM_TIMER_MS)

@@ -96,3 +96,14 @@ test("spans match the registry: all required attributes, and no undeclared ones"
     );
   }
 });
+
+test("no span ends before its start, although the clock is set back", (t) => {
+  const io = new FakeCliIo();
+  const trace = new CommandTrace("vm create", io, true);
+  trace.startCall("x.Y/Z", server, "grpc");
+  t.mock.method(io, "now", () => io.startTimeMs - 3_600_000);
+  assert.deepEqual(
+    trace.finish(outcome).map(({ startTimeMs, endTimeMs }) => endTimeMs - startTimeMs),
+    [0, 0],
+  );
+});

@@ -118,7 +118,12 @@ export class CommandTrace {
 
   #keep(span: Omit<FinishedSpan, "parentSpanId" | "endTimeMs">): void {
     if (this.#finished.length >= MAXIMUM_SPANS - 1) this.#droppedCount++;
-    else this.#finished.push({ ...span, parentSpanId: this.context.spanId, endTimeMs: this.#sources.now() });
+    else this.#finished.push({ ...span, parentSpanId: this.context.spanId, endTimeMs: this.#endAfter(span) });
+  }
+
+  /** The clock may have been set back since the start. */
+  #endAfter({ startTimeMs }: { readonly startTimeMs: number }): number {
+    return Math.max(startTimeMs, this.#sources.now());
   }
 
   /** @param method `blixard.v1.VmService/CreateVm` */
@@ -167,7 +172,7 @@ export class CommandTrace {
       parentSpanId: this.#inherited?.spanId ?? "",
       name: `blixard ${this.command}`,
       startTimeMs: this.#sources.startTimeMs,
-      endTimeMs: this.#sources.now(),
+      endTimeMs: this.#endAfter(this.#sources),
       attributes: {
         "blixard.cli.command": this.command,
         "blixard.cli.exit_code": exitCode,
