@@ -85,19 +85,22 @@ for (const [name, networkAfter] of Object.entries(MOVES)) {
   });
 }
 
-for (const verb of ["restart", "stop", "delete"] as const) {
-  scenario(`a request to ${verb} a member that leaves its network goes on waiting, and frees that`, async (scene) => {
-    const { expectWait, endRequest } = await beginRequest(scene);
-    await scene.client(NetworkService).createNetwork({ name: "office" });
-    const { address } = await scene.vm("web");
-    await scene.vms.updateVm({ vm: "web", spec: { network: inNetwork("office") } });
-    await scene.change("restart", "web");
-    await scene.change(verb, "web");
-    await expectWait();
-    await endRequest();
-    await scene.pass();
-    assert.equal(await isFree(scene, address), true);
-  });
+for (const [name, networkAfter] of Object.entries(MOVES)) {
+  for (const verb of ["restart", "stop", "delete"] as const) {
+    scenario(`a request to ${verb} a member that restarts with ${name} goes on waiting`, async (scene) => {
+      const { home, entrance, expectWait, endRequest } = await beginRequest(scene);
+      await scene.client(NetworkService).createNetwork({ name: "office" });
+      const { id, address } = await scene.vm("web");
+      await scene.vms.updateVm({ vm: "web", spec: { network: networkAfter(address) } });
+      await scene.change("restart", "web");
+      await scene.change(verb, "web");
+      await expectWait();
+      for (const { daemon } of [home, entrance]) assert.equal(daemon?.memberOf(id)?.address, address);
+      await endRequest();
+      await scene.pass();
+      assert.equal(await isFree(scene, address), true);
+    });
+  }
 }
 
 scenario("an idle member does not wait, and its trace shows that", async (scene) => {
