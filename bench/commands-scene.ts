@@ -66,6 +66,7 @@ export async function openScene(
     });
     const volumes = databases.map((index) => `  data${index}: { x-blixard: { size: 64MiB } }`);
     await writeFile(compose, ["name: shop", "services:", ...text, "volumes:", ...volumes].join("\n"));
+    await writeFile(toml, (await runCli(["convert", "-f", compose])).stdout);
   }
 
   const scene = {
@@ -98,7 +99,6 @@ export async function openScene(
   };
   await mkdir(join(compose, ".."));
   await writeNextVersion();
-  await writeFile(toml, (await runCli(["convert", "-f", compose])).stdout);
   await run("project update default --max-objects 100000");
   return scene;
 }

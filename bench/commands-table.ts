@@ -4,10 +4,13 @@ import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { connect } from "node:net";
-import { create } from "@bufbuild/protobuf";
+import { setTimeout as delay } from "node:timers/promises";
+import { create, type MessageInitShape } from "@bufbuild/protobuf";
+import type { Locator, Page } from "playwright-core";
 import { messagesOf } from "#cli/commands/apply/send-files.ts";
 import { parseFile } from "#cli/file/read-file.ts";
-import { ApplyHeaderSchema, ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
+import { ApplyHeaderSchema, ApplyService, ApplyState } from "#gen/api/blixard/v1/apply_pb.ts";
+import { BackupJobState, BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { GuestService } from "#gen/api/blixard/v1/guest_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
@@ -17,6 +20,8 @@ import { ProblemService } from "#gen/api/blixard/v1/problem_pb.ts";
 import { TelemetryService, TraceOrder } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { VolumeService } from "#gen/api/blixard/v1/volume_pb.ts";
+import { hasEnded } from "#kinds/apply-state.ts";
+import { hasEnded as isOver } from "#kinds/declared/backup/backup-records.ts";
 import type { Scene } from "./commands-scene.ts";
 
 export interface Command {
@@ -26,7 +31,9 @@ export interface Command {
   readonly cli?: (scene: Scene) => string;
   readonly api?: (scene: Scene) => Promise<unknown>;
   readonly page?: (scene: Scene) => string;
-  /** These two surround each run of the CLI or the API, and are not timed. */
+  /** What the user does on the page after it has loaded. */
+  readonly act?: (page: Page, scene: Scene) => Promise<unknown>;
+  /** These two surround each run, and are not timed. */
   readonly before?: (scene: Scene) => Promise<unknown>;
   readonly after?: (scene: Scene) => Promise<unknown>;
   /** Slow commands have fewer. */
@@ -45,14 +52,42 @@ export const FIRST_APPLY: Command = {
 const parsedFiles = new Map<string, ReturnType<typeof parseFile>>();
 
 /** A program has its declarations at hand. */
-function requestOf({ toml }: Scene) {
-  const file = parsedFiles.getOrInsertComputed(toml, () => parseFile(toml, readFileSync(toml, "utf8"), {}));
-  return messagesOf(file, create(ApplyHeaderSchema, { name: "shop.toml", set: "shop" }));
+function declarationsOf({ toml }: Scene) {
+  return parsedFiles.getOrInsertComputed(readFileSync(toml, "utf8"), (text) => parseFile(toml, text, {}));
+}
+
+function requestOf(scene: Scene, options: MessageInitShape<typeof ApplyHeaderSchema> = {}) {
+  return messagesOf(declarationsOf(scene), { ...create(ApplyHeaderSchema, options), name: "shop.toml", set: "shop" });
+}
+
+/** The CLI asks as often. */
+const POLL_INTERVAL_MS = 300;
+
+async function waitForLastApply({ client }: Scene): Promise<void> {
+  for (; ; await delay(POLL_INTERVAL_MS)) {
+    const [last = assert.fail("there is no apply")] = (await client(ApplyService).listApplies({})).applies;
+    if (hasEnded(last)) return assert.equal(last.state, ApplyState.SUCCEEDED);
+  }
+}
+
+async function fillVolumes({ client }: Scene): Promise<void> {
+  const { items } = await client(VolumeService).listVolumes({});
+  const volumes = items.map(({ metadata }) => ({ volume: metadata?.name ?? "", backup: {} }));
+  const { id } = await client(BackupService).fillVolumes({ volumes });
+  for await (const job of client(BackupService).watchBackupJob({ name: id }))
+    if (isOver(job)) return assert.equal(job.state, BackupJobState.SUCCEEDED);
+}
+
+/** Resolves when the node has accepted the call that the button makes. */
+async function press(within: Locator, name: string, method: string): Promise<void> {
+  const answer = within.page().waitForResponse((response) => response.url().endsWith(`/${method}`));
+  await within.getByRole("button", { name }).click();
+  assert.equal((await answer).status(), 200, method);
 }
 
 const SILENCE = "silence vm/lost0 --for 1h --reason known";
 const undo = (scene: Scene) => scene.run("undo --wait");
-const change = (scene: Scene) => scene.writeNextVersion().then(() => scene.run(`apply -f ${scene.compose}`));
+const change = (scene: Scene) => scene.writeNextVersion().then(() => scene.run(`apply -f ${scene.compose} --wait`));
 
 export const COMMANDS: readonly Command[] = [
   { name: "convert", grows: true, cli: ({ compose }) => `convert -f ${compose}` },
@@ -136,6 +171,8 @@ export const COMMANDS: readonly Command[] = [
     name: "notifier create",
     rounds: 3,
     cli: ({ receiverUrl }) => `notifier create new ${receiverUrl} --format webhook --reach nodes`,
+    api: ({ client, receiverUrl: url }) =>
+      client(NotifierService).createNotifier({ name: "new", spec: { url, format: "webhook", reach: "nodes" } }),
     after: ({ run }) => run("notifier delete new"),
   },
   {
@@ -143,6 +180,8 @@ export const COMMANDS: readonly Command[] = [
     rounds: 2,
     cli: () => "notifier test ops0",
     api: ({ client }) => client(NotifierService).testNotifier({ name: "ops0" }),
+    page: () => "/notifiers/ops0",
+    act: (page) => press(page.getByRole("main"), "Send a test", "TestNotifier"),
   },
   {
     name: "trace list",
@@ -210,11 +249,36 @@ export const COMMANDS: readonly Command[] = [
   {
     name: "apply, one service changed",
     ...{ grows: true, rounds: 1 },
-    before: (scene) => scene.writeNextVersion(),
+    before: (scene) => scene.writeNextVersion().then(() => declarationsOf(scene)),
     cli: ({ compose }) => `apply -f ${compose}`,
+    api: (scene) => scene.client(ApplyService).apply(requestOf(scene)),
     after: undo,
   },
-  { name: "undo --wait of that", ...{ grows: true, rounds: 1 }, before: change, cli: () => "undo --wait" },
-  { name: "volume fill", ...{ grows: true, rounds: 1 }, cli: () => "volume fill --yes" },
-  { name: "prune", ...{ grows: true, rounds: 1 }, cli: ({ compose }) => `prune -f ${compose} --delete-disks` },
+  {
+    name: "undo --wait of that",
+    ...{ grows: true, rounds: 1 },
+    before: change,
+    cli: () => "undo --wait",
+    async api(scene) {
+      await scene.client(ApplyService).undoApply({});
+      await waitForLastApply(scene);
+    },
+    page: () => "/applies",
+    async act(page, scene) {
+      await page.getByRole("button", { name: "Undo" }).click();
+      await press(page.getByRole("dialog"), "Undo", "UndoApply");
+      await waitForLastApply(scene);
+    },
+  },
+  { name: "volume fill", ...{ grows: true, rounds: 1 }, cli: () => "volume fill --yes", api: fillVolumes },
+  {
+    name: "prune",
+    ...{ grows: true, rounds: 1 },
+    before: ({ run, compose }) => run(`apply -f ${compose} --wait`),
+    cli: ({ compose }) => `prune -f ${compose} --delete-disks`,
+    async api(scene) {
+      await scene.client(ApplyService).apply(requestOf(scene, { prune: true, pruneAll: true, deleteDisks: true }));
+      await waitForLastApply(scene);
+    },
+  },
 ];

@@ -7,7 +7,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { text } from "node:stream/consumers";
 import { setTimeout as delay } from "node:timers/promises";
-import type { Browser } from "playwright-core";
+import type { Browser, Page } from "playwright-core";
 import { startHttpReceiver } from "#test/support/receivers.ts";
 import { startRegistryDouble } from "#test/support/registry-double.ts";
 import { launchBrowser, openProfile } from "#test/web/browser.ts";
@@ -37,7 +37,8 @@ interface Times {
   readonly cpuMs: number;
 }
 type Pair = readonly [usual: Times, large: Times];
-type Stage = Scene & { readonly showPage: (path: string) => Promise<number> };
+type ShowPage = (path: string, act: (page: Page) => Promise<unknown>) => Promise<number>;
+type Stage = Scene & { readonly showPage: ShowPage };
 
 export async function benchCommands(): Promise<BenchmarkRow[]> {
   await using cleanup = new AsyncDisposableStack();
@@ -110,7 +111,7 @@ async function measure(command: Command, way: Way, stage: Stage): Promise<Times>
   /** Each resolves with the CPU time of its client. */
   const ways: Record<Way, () => Promise<number>> = {
     cli: () => runProgram([launcher, ...cli(stage).split(" ")], { BLIXARD_DATA_DIR: dataDirectory }, command),
-    page: () => stage.showPage(page(stage)),
+    page: () => stage.showPage(page(stage), async (shown) => command.act?.(shown, stage)),
     async api() {
       const before = process.cpuUsage();
       await api(stage);
@@ -118,13 +119,13 @@ async function measure(command: Command, way: Way, stage: Stage): Promise<Times>
       return (user + system) / 1000;
     },
   };
-  if (way !== "page") await command.before?.(stage);
+  await command.before?.(stage);
   const before = await readCpuSeconds(daemonPid);
   const startMs = performance.now();
   const clientMs = await ways[way]();
   const wallMs = performance.now() - startMs;
   const cpuMs = clientMs + 1000 * ((await readCpuSeconds(daemonPid)) - before);
-  if (way !== "page") await command.after?.(stage);
+  await command.after?.(stage);
   return { wallMs, cpuMs };
 }
 
@@ -151,10 +152,10 @@ async function runProgram(
 }
 
 /**
- * Returns a function that goes to a page as a link does, until all its parts have their data. That resolves with the CPU
- * time of the tab.
+ * Returns a function that goes to a page as a link does, until all its parts have their data, and acts on it. That
+ * resolves with the CPU time of the tab.
  */
-async function openConsole(browser: Browser, { node }: Scene, cleanup: AsyncDisposableStack) {
+async function openConsole(browser: Browser, { node }: Scene, cleanup: AsyncDisposableStack): Promise<ShowPage> {
   const link = await runConsole(node, cleanup);
   const profile = cleanup.use(await openProfile(browser));
   const page = await profile.newPage();
@@ -177,9 +178,10 @@ async function openConsole(browser: Browser, { node }: Scene, cleanup: AsyncDisp
       return document.querySelector("main [role=alert]")?.textContent ?? "";
     })()`);
   await show(QUIET_PAGE);
-  return async (path: string): Promise<number> => {
+  return async (path, act) => {
     const before = await readCpuMs();
     assert.equal(await show(path), "", path);
+    await act(page);
     const cpuMs = (await readCpuMs()) - before;
     await page.evaluate(goTo(QUIET_PAGE));
     return cpuMs;
