@@ -47,7 +47,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     right: " || olderDisksWith(view, user).length > 0",
     wrong: "",
     mix: "unattended",
-    seed: 138,
+    seed: 6,
   },
   "forgotten-disks": {
     commit: "4ec87894",
@@ -55,7 +55,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     right: 'state: "found", reason, timeMs',
     wrong: 'state: "older", reason, timeMs',
     mix: "unattended",
-    seed: 48,
+    seed: 82,
   },
   "refusal-as-success": {
     file: "disks/protocol/relay-disk.ts",
@@ -97,7 +97,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     right: "if (serving <= minimum && !isUnwanted(member)) return false;",
     wrong: "",
     mix: "releases",
-    seed: 12,
+    seed: 7,
   },
   "blamed-restart": {
     file: "model/vm/vm-exit.ts",
