@@ -1,6 +1,6 @@
 /** The commands that `commands.ts` times, in this order. */
 import assert from "node:assert/strict";
-import { randomUUID } from "node:crypto";
+import { randomBytes, randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { connect } from "node:net";
@@ -171,8 +171,11 @@ export const COMMANDS: readonly Command[] = [
     name: "notifier create",
     rounds: 3,
     cli: ({ receiverUrl }) => `notifier create new ${receiverUrl} --format webhook --reach nodes`,
-    api: ({ client, receiverUrl: url }) =>
-      client(NotifierService).createNotifier({ name: "new", spec: { url, format: "webhook", reach: "nodes" } }),
+    api({ client, receiverUrl: url }) {
+      const signingKey = `whsec_${randomBytes(32).toString("base64")}`;
+      const spec = { url, format: "webhook", reach: "nodes", signingKey };
+      return client(NotifierService).createNotifier({ name: "new", spec });
+    },
     after: ({ run }) => run("notifier delete new"),
   },
   {
