@@ -12,6 +12,7 @@ import { resolveRunDirectory } from "#config/paths.ts";
 import { findTool } from "#process/find-tool.ts";
 import { judgeProbe, runProbeGuest } from "#runtime/qemu/host/accelerator-probe.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
+import { EARLIER_DEPENDENCIES } from "#test/kvm/support/earlier-package.ts";
 import { buildHostImage, HARDENED, type HostSystem } from "#test/kvm/support/host-image.ts";
 import { discardHosts } from "#test/kvm/support/host-machine.ts";
 import {
@@ -28,7 +29,8 @@ import type { Provision } from "./need.ts";
 const CLOCK_FACTOR = 5;
 
 export function provideKvmHosts(cleanup: AsyncDisposableStack): Promise<Provision> {
-  return provideHosts({ release: process.env["BLIXARD_TEST_HOST_RELEASE"] ?? "bookworm" }, hostsDirectory, cleanup);
+  const release = process.env["BLIXARD_TEST_HOST_RELEASE"] ?? "bookworm";
+  return provideHosts({ release, packages: EARLIER_DEPENDENCIES }, hostsDirectory, cleanup);
 }
 
 export function provideHardenedHost(cleanup: AsyncDisposableStack): Promise<Provision> {

@@ -6,6 +6,8 @@ import { repositoryDir } from "../../../scripts/test/repository.ts";
 
 /** The commit or the tag of the last release, which is 0.1.0. */
 const EARLIER_RELEASE = "1ed88ff1";
+/** Only the earlier package depends on these. Hosts get them with their disk, because they reach no registry. */
+export const EARLIER_DEPENDENCIES: readonly string[] = ["umoci"];
 
 const BUILD = String.raw`
 mkdir source
