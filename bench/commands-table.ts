@@ -87,7 +87,7 @@ async function press(within: Locator, name: string, method: string): Promise<voi
 
 const SILENCE = "silence vm/lost0 --for 1h --reason known";
 const undo = (scene: Scene) => scene.run("undo --wait");
-const change = (scene: Scene) => scene.writeNextVersion().then(() => scene.run(`apply -f ${scene.compose} --wait`));
+const change = (scene: Scene) => scene.writeNextVersion().then(() => scene.run(`apply -f ${scene.compose}`));
 
 export const COMMANDS: readonly Command[] = [
   { name: "convert", grows: true, cli: ({ compose }) => `convert -f ${compose}` },
