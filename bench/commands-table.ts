@@ -63,10 +63,10 @@ function requestOf(scene: Scene, options: MessageInitShape<typeof ApplyHeaderSch
 /** The CLI asks as often. */
 const POLL_INTERVAL_MS = 300;
 
-async function waitForLastApply({ client }: Scene): Promise<void> {
+async function waitForLastApply({ client }: Scene, expected: ApplyState): Promise<void> {
   for (; ; await delay(POLL_INTERVAL_MS)) {
     const [last = assert.fail("there is no apply")] = (await client(ApplyService).listApplies({})).applies;
-    if (hasEnded(last)) return assert.equal(last.state, ApplyState.SUCCEEDED);
+    if (hasEnded(last)) return assert.equal(last.state, expected);
   }
 }
 
@@ -264,13 +264,13 @@ export const COMMANDS: readonly Command[] = [
     cli: () => "undo --wait",
     async api(scene) {
       await scene.client(ApplyService).undoApply({});
-      await waitForLastApply(scene);
+      await waitForLastApply(scene, ApplyState.WENT_BACK);
     },
     page: () => "/applies",
     async act(page, scene) {
       await page.getByRole("button", { name: "Undo" }).click();
       await press(page.getByRole("dialog"), "Undo", "UndoApply");
-      await waitForLastApply(scene);
+      await waitForLastApply(scene, ApplyState.WENT_BACK);
     },
   },
   { name: "volume fill", ...{ grows: true, rounds: 1 }, cli: () => "volume fill --yes", api: fillVolumes },
@@ -281,7 +281,7 @@ export const COMMANDS: readonly Command[] = [
     cli: ({ compose }) => `prune -f ${compose} --delete-disks`,
     async api(scene) {
       await scene.client(ApplyService).apply(requestOf(scene, { prune: true, pruneAll: true, deleteDisks: true }));
-      await waitForLastApply(scene);
+      await waitForLastApply(scene, ApplyState.SUCCEEDED);
     },
   },
 ];
