@@ -52,11 +52,10 @@ export async function openScene(
   );
   const services = upTo(scale * USUAL.services);
   const databases = services.filter((index) => index % SERVICES_PER_DATABASE === 0);
-  let version = 0;
+  let lastVersion = 0;
 
   /** Only the service `s1` changes. */
-  async function writeNextVersion(): Promise<void> {
-    version++;
+  async function writeVersion(version: number): Promise<void> {
     const text = services.map((index) => {
       const own = databases.includes(index)
         ? `volumes: ["data${index}:/data"]`
@@ -70,7 +69,9 @@ export async function openScene(
   }
 
   const scene = {
-    ...{ node, client, run, compose, toml, traceId, receiverUrl, writeNextVersion },
+    ...{ node, client, run, compose, toml, traceId, receiverUrl },
+    writeFirstVersion: (): Promise<void> => writeVersion(0),
+    writeNextVersion: (): Promise<void> => writeVersion(++lastVersion),
     /** That of the whole project. */
     applyId: "",
     nextImage: "",
@@ -98,7 +99,7 @@ export async function openScene(
     },
   };
   await mkdir(join(compose, ".."));
-  await writeNextVersion();
+  await scene.writeFirstVersion();
   await run("project update default --max-objects 100000");
   return scene;
 }

@@ -277,7 +277,7 @@ export const COMMANDS: readonly Command[] = [
   {
     name: "prune",
     ...{ grows: true, rounds: 1 },
-    before: ({ run, compose }) => run(`apply -f ${compose} --wait`),
+    before: (scene) => scene.writeFirstVersion().then(() => scene.run(`apply -f ${scene.compose} --wait`)),
     cli: ({ compose }) => `prune -f ${compose} --delete-disks`,
     async api(scene) {
       await scene.client(ApplyService).apply(requestOf(scene, { prune: true, pruneAll: true, deleteDisks: true }));
