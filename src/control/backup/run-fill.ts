@@ -10,7 +10,9 @@ import {
   type BackupJob,
   BackupReferenceSchema,
   type FilledVolume,
+  type FillUser,
 } from "#gen/api/blixard/v1/backup_pb.ts";
+import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { hasEnded, isDecided, nextSequence } from "#kinds/declared/backup/backup-records.ts";
 import { titleOfObject } from "#kinds/object-errors.ts";
@@ -22,6 +24,8 @@ import { startUser, stopUser } from "./fill-users.ts";
 import { changeJob, type JobRun, report, succeed, waitFor } from "./job-run.ts";
 import { planRestoreOfFill } from "./plan-fill.ts";
 
+/** Each is watched until it has stopped, or works again. */
+const CONCURRENT_USERS = 64;
 const MAXIMUM_PROBLEMS = 10;
 const MAXIMUM_TEXT_LENGTH = 512;
 
@@ -56,29 +60,52 @@ export async function abandonFill(run: JobRun): Promise<readonly string[]> {
 
 /** A database stops after its clients. */
 async function stopUsers(run: JobRun): Promise<void> {
-  const { users, stoppedCount } = fillOf(run);
-  for (const [index, user] of users.toReversed().entries()) {
-    if (index + 1 < stoppedCount) continue;
-    await reportFill(run, { stoppedCount: index + 1 }, `stops ${titleOfObject(user)}`);
-    await stopUser(run, user);
+  let stoppedCount = 0;
+  for (const stage of stagesOf(fillOf(run).users).toReversed()) {
+    stoppedCount += stage.length;
+    if (stoppedCount < fillOf(run).stoppedCount) continue;
+    await reportFill(run, { stoppedCount }, `stops ${titleOfStage(stage)}`);
+    await forEachConcurrently(stage, CONCURRENT_USERS, (user) => stopUser(run, user));
   }
 }
 
-/** One that does not start must not leave the others stopped. */
 async function startUsers(run: JobRun): Promise<void> {
   const { users, stoppedCount } = fillOf(run);
-  for (const user of users.slice(users.length - stoppedCount)) {
-    const title = titleOfObject(user);
-    await reportFill(run, { isStarting: true }, `starts ${title}`);
-    const why = await startUser(run, user).catch((error: unknown) => {
-      const failure = toBlixardError(error);
-      if (mayPass(failure) || run.term.signal.aborted) throw error;
-      return failure.message;
+  for (const stage of stagesOf(users.slice(users.length - stoppedCount))) {
+    await reportFill(run, { isStarting: true }, `starts ${titleOfStage(stage)}`);
+    const found: (string | undefined)[] = [];
+    await forEachConcurrently(stage.entries(), CONCURRENT_USERS, async ([index, user]) => {
+      found[index] = await tryToStart(run, user);
     });
-    const problem = why === undefined ? [] : [`${title} does not run again: ${why}`.slice(0, MAXIMUM_TEXT_LENGTH)];
-    const problems = [...fillOf(run).problems, ...problem].slice(0, MAXIMUM_PROBLEMS);
-    await reportFill(run, { stoppedCount: fillOf(run).stoppedCount - 1, problems }, run.job.message);
+    const problems = [...fillOf(run).problems, ...found.filter((each) => each !== undefined)];
+    const changes = {
+      stoppedCount: fillOf(run).stoppedCount - stage.length,
+      problems: problems.slice(0, MAXIMUM_PROBLEMS),
+    };
+    await reportFill(run, changes, run.job.message);
   }
+}
+
+/** One that does not start must not leave the others stopped. Resolves with its problem. */
+async function tryToStart(run: JobRun, user: FillUser): Promise<string | undefined> {
+  const why = await startUser(run, user).catch((error: unknown) => {
+    const failure = toBlixardError(error);
+    if (mayPass(failure) || run.term.signal.aborted) throw error;
+    return failure.message;
+  });
+  return why === undefined
+    ? undefined
+    : `${titleOfObject(user)} does not run again: ${why}`.slice(0, MAXIMUM_TEXT_LENGTH);
+}
+
+/** The users with volumes are one stage, and their clients the next. Those of a stage stop and start together. */
+function stagesOf(users: readonly FillUser[]): readonly (readonly FillUser[])[] {
+  return [...Map.groupBy(users, ({ mounts }) => mounts.length > 0).values()];
+}
+
+function titleOfStage(stage: readonly FillUser[]): string {
+  const title = titleOfObject(stage[0] as FillUser);
+  return stage.length === 1 ? title : `${title} and ${stage.length - 1} more`;
 }
 
 async function beginRestore(run: JobRun, index: number): Promise<void> {

@@ -93,3 +93,33 @@ scenario("a fill whose second restore fails says what it has filled, and starts 
   assert.equal(scene.foundOn("pgdata"), backedUp.get("pgdata"));
   assert.ok((scene.foundOn("uploads") ?? 0) > (backedUp.get("uploads") ?? Infinity));
 });
+
+scenario("the databases of a fill stop and start together, also after a cancellation", ONE, async (scene) => {
+  const { api, make } = await addTarget(scene);
+  const names = ["a", "b", "c"];
+  for (const name of names) {
+    await scene.volumes.createVolume({ name, spec: { sizeBytes: MEBIBYTE } });
+    await scene.createVm(name, { volumes: [name] });
+    await make(name);
+  }
+  const view = () => scene.cluster.view();
+  const allRun = () =>
+    view()
+      .vmsByName("default")
+      .every(({ status }) => status.state === "running");
+  for (const isCancelled of [true, false]) {
+    const { id } = await api.fillVolumes({ volumes: names.map((volume) => ({ volume })) });
+    const job = () => view().backups.jobs.get(id);
+    await scene.until("the stops", () => job()?.message === "stops VM a and 2 more", { stepMs: 5 });
+    if (isCancelled) await api.cancelBackupJob({ name: id });
+    await scene.until("the starts", () => job()?.fill?.isStarting, { stepMs: 5 });
+    await scene.until("all guests", allRun, { stepMs: 5 });
+    assert.equal(job()?.fill?.stoppedCount, 3, "none has waited until another one has proved to work");
+    await scene.until("the end of the fill", () => hasEnded(job() ?? assert.fail()), { limitMs: 600_000 });
+    assert.deepEqual(
+      [job()?.failure?.detail?.code, job()?.fill?.problems],
+      [isCancelled ? "CANCELLED" : undefined, []],
+    );
+    for (const name of names) await scene.expectVm(name, { state: "running", spec: { volumes: [name] } });
+  }
+});

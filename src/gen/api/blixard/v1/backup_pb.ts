@@ -397,7 +397,7 @@ export type BackupFill = Message<"blixard.v1.BackupFill"> & {
   volumes: FilledVolume[];
 
   /**
-   * They stop in reverse order, and start in this one.
+   * Those with volumes come first. They stop together after the others, and start together before them.
    *
    * @generated from field: repeated blixard.v1.FillUser users = 2;
    */
