@@ -57,6 +57,8 @@ test("no role change disturbs a guest, a move, a disk copy, a session, a publish
         node.directory,
       ),
     );
+    // They also fail when the cluster ends after another failure, and must not hide that one.
+    void Promise.allSettled([...sessions, ...connections]);
     const imports = await Promise.all(changing.map((machine) => beginImport(machine.node, `from-${machine.id}`)));
 
     await node.json(["cluster", "remove", demoted.id]);
