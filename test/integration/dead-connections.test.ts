@@ -102,7 +102,7 @@ describe("connections", { skip: skipWithoutRoot() }, () => {
     await ipIn(booting.path, "address flush dev eth0");
     const waiting = app.call("tcp", { address: DB, port: 80, timeoutMs: 60_000 });
     await scene.waitFor("its SYN", async () =>
-      (await runIn(app.routerPath, ["conntrack", "-L", "-p", "tcp", "-d", DB])).includes("SYN_SENT"),
+      (await runIn(booting.routerPath, ["conntrack", "-L", "-p", "tcp", "-d", DB])).includes("SYN_SENT"),
     );
     await scene.changeMember(db.id, { isReady: true });
     assert.match(await waiting, /^ECONN/);
