@@ -7,6 +7,7 @@ import { createServer, type Server, type Socket } from "node:net";
 import { dirname } from "node:path";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
+import { FEATURE_LEVEL, forOlderPeers } from "#model/cluster/rolling-upgrade.ts";
 import { type ProcessIdentity, readNetworkNamespace } from "#process/identity.ts";
 import { createLineSplitter, readLines } from "#process/line-splitter.ts";
 import type { Fence } from "./fence.ts";
@@ -190,7 +191,8 @@ async function perform(request: Exclude<CurrentRequest, { op: `open-${string}` }
         networkNamespace: readNetworkNamespace(),
         groups: guests.groupSupport,
         opensVhostNet: await succeeds(openFile("/dev/vhost-net", "r+").then((device) => device.close())),
-        freezesGuests: true,
+        featureLevel: FEATURE_LEVEL,
+        freezesGuests: forOlderPeers("featureLevels", true),
       } satisfies HelloReply;
     case "list":
       return guests.list();

@@ -21,6 +21,7 @@ import { routeKind } from "#kinds/declared/network/route.ts";
 import { serviceKind } from "#kinds/declared/network/service.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
+import { FEATURE_LEVEL, RELEASE_FLAGS } from "#model/cluster/rolling-upgrade.ts";
 import { recentUsage } from "#model/usage.ts";
 import type { VolumeFile } from "#disks/rules/vm-volumes.ts";
 import { createPeerNodes } from "#peer/guest-tunnel.ts";
@@ -158,9 +159,8 @@ function registrationOf(
     processor: capabilities.processor,
     tscKhz: capabilities.tscKhz,
     server: link.server !== undefined,
-    marksCertificates: true,
-    judgesSilence: true,
-    knowsImageLayers: true,
+    featureLevel: FEATURE_LEVEL,
+    ...RELEASE_FLAGS,
     labels: config.node.labels,
     ...(networkSupport.kind === "supported"
       ? { tunnel: networkSupport.endpoint }

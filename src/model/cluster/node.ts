@@ -47,6 +47,8 @@ export interface NodeRegistration {
   /** Resources available to guests: the host's minus the reserved ones. vCPUs include the node's overcommit ratio. */
   readonly capacity: NodeResources;
   readonly version: string;
+  /** Only `hasFeature` in `rolling-upgrade.ts` reads it. */
+  readonly featureLevel?: number | undefined;
   readonly driver: RuntimeDriver;
   readonly accelerator: Accelerator;
   readonly acceleratorReason: string;

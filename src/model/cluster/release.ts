@@ -23,6 +23,12 @@ export function canWorkTogether(left: string, right: string): boolean {
   return newer.major - older.major === 1 && newer.minor === 0;
 }
 
+/** Patch releases count as one release. A version that cannot be read is neither earlier nor later. */
+export function isEarlierRelease(version: string, than: string): boolean {
+  const [left, right] = [parse(version), parse(than)];
+  return (left.major - right.major || left.minor - right.minor) < 0;
+}
+
 function parse(version: string): { readonly major: number; readonly minor: number } {
   const [, major, minor] = VERSION.exec(version) ?? [];
   return { major: Number(major), minor: Number(minor) };

@@ -1,0 +1,60 @@
+/**
+ * The registry of everything that exists only so that this release works beside the previous one. Pure.
+ *
+ * A node or a process announces one number, its feature level, and has every feature up to that level. The number only
+ * grows, so the previous release still understands it after an entry has been deleted. A version would not do, because
+ * the commits between two releases share theirs.
+ *
+ * To add an entry, raise `FEATURE_LEVEL` by one, and give the entry that level. Code that treats older peers differently
+ * asks `hasFeature`. Code that serves them without asking is marked with `forOlderPeers`. Nodes announce their level in
+ * their registration, and guardians in their `hello`. Any other peer needs a field `featureLevel` in one of its messages.
+ *
+ * To clean up after a release, raise `OLDEST_RELEASE`. A test then lists the entries to delete, and the compiler their code.
+ * Migrations of stored data do not belong here, because they stay.
+ */
+
+/** Nodes and guardians of earlier releases are refused. */
+export const OLDEST_RELEASE = "0.2.0";
+
+/** This program announces it. A peer that announces none has level 0. */
+export const FEATURE_LEVEL = 1;
+
+interface UpgradeFeature {
+  readonly level: number;
+  /** The first release that has the feature. */
+  readonly since: string;
+  /** Says what a peer without the feature does, and what this release does about that. */
+  readonly reason: string;
+}
+
+export const upgradeFeatures = {
+  featureLevels: {
+    level: 1,
+    since: "0.3.0",
+    reason:
+      "Release 0.2.0 takes a node without three flags, or a guardian without `freezesGuests`, for one of 0.1.0. So both still send them.",
+  },
+} as const satisfies Readonly<Record<string, UpgradeFeature>>;
+
+export type FeatureName = keyof typeof upgradeFeatures;
+
+/** A node, a process or a client that may be of another release. */
+export interface UpgradePeer {
+  readonly featureLevel?: number | undefined;
+}
+
+export function hasFeature({ featureLevel = 0 }: UpgradePeer, name: FeatureName): boolean {
+  return featureLevel >= upgradeFeatures[name].level;
+}
+
+/** Returns `value`, which only peers without the feature need. */
+export function forOlderPeers<const Value>(_name: FeatureName, value: Value): Value {
+  return value;
+}
+
+/** Every registration has them, and this release reads none. */
+export const RELEASE_FLAGS = forOlderPeers("featureLevels", {
+  marksCertificates: true,
+  judgesSilence: true,
+  knowsImageLayers: true,
+});
