@@ -75,7 +75,7 @@ export async function startRemoteNodes(store: KeyValueStore, address: string, co
       clock: createSystemClock(),
       tracing,
     });
-    const { leaseId } = await retry(() => controlPlane.register(registrationOf(nodeId), true, ABSENCE_MS));
+    const { leaseId } = await retry(() => controlPlane.register(registrationOf(nodeId), ABSENCE_MS));
     const ended = new AbortController();
     const { signal } = ended;
     async function beat(): Promise<void> {

@@ -38,7 +38,7 @@ export function registrationOf(nodeId: string) {
     driver: "simulated",
     server: false,
     apiAddress: undefined,
-    fenced: true,
+    guestLease: { witnesses: [] },
   });
 }
 

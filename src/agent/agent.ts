@@ -13,13 +13,14 @@ import { DEFAULT_SCRUB_INTERVAL_MS, incomingCopyOf } from "#disks/rules/disk-cop
 import { BlixardError } from "#base/errors.ts";
 import type { Charts } from "#model/usage.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
+import type { NodeRegistration } from "#model/cluster/node.ts";
 import type { VmAssignment, VmState, VmStatus } from "#model/vm/vm.ts";
 import type { VolumeFile } from "#disks/rules/vm-volumes.ts";
 import { backoffMs, succeeds, unlessAborted, withDeadline } from "#base/waiting.ts";
 import { COPY_CHANNEL, VOLUME_CHANNEL } from "#runtime/other-hosts.ts";
 import type { GuestState, Machine, Runtime, RuntimeCapabilities } from "#runtime/runtime.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import type { AgentRegistration, AssignmentEvent, ControlPlane, PeerNodes, Heartbeat } from "./control-plane.ts";
+import type { AssignmentEvent, ControlPlane, PeerNodes, Heartbeat } from "./control-plane.ts";
 import { type AssignedVms, createAssignedVms } from "./assigned-vms.ts";
 import { createHeartbeats } from "./node/heartbeat.ts";
 import type { ImageSource } from "./image-source.ts";
@@ -44,7 +45,7 @@ import { createVmTelemetry } from "./vm/vm-telemetry.ts";
 
 export interface AgentOptions extends Pick<VmEnvironment, "openGuestEndpoint">, Pick<NodeLeaseOptions, "witnessBind"> {
   /** When its `server` or what it offers to guests changes, the node registers again. */
-  readonly registration: () => AgentRegistration;
+  readonly registration: () => NodeRegistration;
   /** The run of the daemon, under which the control plane stores its reports. */
   readonly instanceId: string;
   readonly capabilities: RuntimeCapabilities;

@@ -38,15 +38,12 @@ export type AssignmentEvent =
    */
   | { readonly kind: "withdrawn"; readonly vmId: string };
 
-export type AgentRegistration = Omit<NodeRegistration, "fenced">;
-
 export interface ControlPlane {
   /**
    * Registers the node with a new lease and revokes its earlier ones.
-   * @param fenced whether it follows the rule of release 0.1.0, and its guests now have a deadline
-   * @param absenceMs the lease lasts at least this long, because the daemon stops, or its guests have such a deadline
+   * @param absenceMs the lease lasts at least this long, because the daemon stops, or its guests have a deadline that far away
    */
-  register(registration: AgentRegistration, fenced: boolean, absenceMs?: number): Promise<LeaseGrant>;
+  register(registration: NodeRegistration, absenceMs?: number): Promise<LeaseGrant>;
   /**
    * Renews the lease.
    * @param onLate gets a confirmation that arrives after the call has given up waiting for it

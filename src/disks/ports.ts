@@ -116,10 +116,8 @@ export interface RelayLink extends Disposable {
   /** Its success proves that the lock has held all the time. */
   unlock(): Promise<readonly ByteRange[]>;
   release(): Promise<void>;
-  /** Undefined: the relay is of release 0.1.0. */
-  listUnconfirmed(): Promise<readonly DiskRanges[] | undefined>;
-  /** Undefined: the relay is of release 0.1.0. */
-  inspectLog(): Promise<LogStatus | undefined>;
+  listUnconfirmed(): Promise<readonly DiskRanges[]>;
+  inspectLog(): Promise<LogStatus>;
   ageLog(): Promise<void>;
   trimLog(): Promise<boolean>;
 }
@@ -144,7 +142,7 @@ export interface RelayStatus {
   readonly problem: string;
   /** Long waits that have ended since the last status. */
   readonly waits: readonly { readonly startTimeMs: number; readonly timeMs: number }[];
-  /** Absent: no ticket has named a lease server. Release 0.1.0 has none. */
+  /** Absent: the relay has had no ticket for this copy yet. */
   readonly lease?: LeaseStatus | undefined;
 }
 
@@ -159,13 +157,16 @@ export interface LeaseStatus {
 }
 
 /** Gives access to one server, for as long as that process lives. */
-export interface Ticket {
+export interface ServerTicket {
   readonly host: string;
   readonly port: number;
   /** Hexadecimal. */
   readonly key: string;
-  /** The lease server of the same copy. Absent: that host runs release 0.1.0. */
-  readonly lease?: ServerAddress | undefined;
+}
+
+/** Gives access to the server of one disk, and to the lease server of the same copy. */
+export interface Ticket extends ServerTicket {
+  readonly lease: ServerAddress;
 }
 
 /** A fingerprint changes when its disk is replaced or written to, also by hand. The keys are the names of the disks. */

@@ -43,7 +43,7 @@ const TIMEOUT_MS = 15_000;
 const START_TIMEOUT_MS = 10_000;
 const RETRY_MS = 50;
 
-/** @throws BlixardError GUARDIAN_UNAVAILABLE, DATA_DIRECTORY_COPIED */
+/** @throws BlixardError GUARDIAN_UNAVAILABLE, DATA_DIRECTORY_COPIED, VERSION_UNSUPPORTED */
 export async function ensureGuardian(options: EnsureGuardianOptions): Promise<EnsuredGuardian> {
   const end = performance.now() + (options.timeoutMs ?? TIMEOUT_MS);
   for (;;) {

@@ -6,6 +6,7 @@ import { connect, type Socket } from "node:net";
 import type { Readable } from "node:stream";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import type { GuestLease, NodeLease } from "#model/cluster/guest-lease.ts";
+import { hasFeature } from "#model/cluster/rolling-upgrade.ts";
 import { isAlive } from "#process/identity.ts";
 import { readLines } from "#process/line-splitter.ts";
 import {
@@ -45,8 +46,8 @@ export interface GuardianClient {
   /** Resolves with the witnesses that do not answer. */
   setNodeLease(lease: NodeLease): Promise<readonly string[]>;
   endFenced(): Promise<void>;
-  /** These two work like those of `Fence`. False: the guardian is of release 0.1.0. */
-  setLease(instanceId: string, lease: GuestLease): Promise<boolean>;
+  /** These two work like those of `Fence`. */
+  setLease(instanceId: string, lease: GuestLease): Promise<void>;
   thaw(instanceId: string, askedUptimeMs: number): Promise<void>;
   /** Works like `WitnessRecord.silenceMsOf`. */
   readSilenceMs(nodeId: string, refuses: boolean): Promise<number>;
@@ -55,12 +56,12 @@ export interface GuardianClient {
    * GUEST_CHANNEL_UNAVAILABLE
    */
   openChannel(instanceId: string, channel: string): Promise<Socket>;
-  /** Opens a stream for `Fence.renew`. Undefined: the guardian is of release 0.1.0. */
-  openRenewals(instanceId: string): Promise<Socket | undefined>;
+  /** Opens a stream for `Fence.renew`. */
+  openRenewals(instanceId: string): Promise<Socket>;
   openSerial(options: OpenSerialOptions): Promise<SerialStream>;
   /** @throws BlixardError GUEST_CHANNEL_UNAVAILABLE if the VM has no guest */
   writeRecords(records: LogRecords): Promise<void>;
-  /** Returns how many bytes of logs were lost since the last call. @throws BlixardError INVALID_ARGUMENT in an old guardian */
+  /** Returns how many bytes of logs were lost since the last call. */
   takeLostBytes(): Promise<number>;
   /** Stops the guardian. @throws BlixardError VM_STATE_CONFLICT if guests run, unless `force` is set */
   shutdown(options: { readonly force: boolean }): Promise<void>;
@@ -96,13 +97,14 @@ const REQUEST_TIMEOUT_MS = 10_000;
 const MAXIMUM_REPLY_BYTES = 256 * 1024 * 1024;
 const MAXIMUM_FIRST_MESSAGE_BYTES = 64 * 1024;
 
-/** @throws BlixardError GUARDIAN_UNAVAILABLE */
+/** @throws BlixardError GUARDIAN_UNAVAILABLE; VERSION_UNSUPPORTED for a guardian of release 0.1.0 */
 export async function connectGuardian(options: GuardianClientOptions): Promise<GuardianClient> {
   const socket = await connectSocket(options.state);
   const closed = new Promise<void>((resolve) => socket.once("close", () => resolve()));
   const request = createRequests(socket, options);
   const hello = await request<HelloReply>({ op: "hello", protocol: PROTOCOL_VERSION })
     .then(requireSameProtocol)
+    .then(requireSupportedRelease)
     .catch((error: unknown) => {
       socket.destroy();
       throw error;
@@ -117,27 +119,15 @@ export async function connectGuardian(options: GuardianClientOptions): Promise<G
     limit: (instanceId, limits) => request({ op: "limit", instanceId, limits }),
     acknowledge: (instanceId) => request({ op: "acknowledge", instanceId }),
     readSecrets: async (instanceId) => decodeSecrets(await request({ op: "read-secrets", instanceId })),
-    async setNodeLease(lease) {
-      if (hello.freezesGuests === true) return request({ op: "set-node-lease", lease });
-      const { deadlineMs } = lease;
-      await request({ op: "fence", deadlineUptimeSeconds: deadlineMs === undefined ? null : deadlineMs / 1000 });
-      return [];
-    },
-    // A guardian of release 0.1.0 ends them when the lease ends.
-    endFenced: async () => (hello.freezesGuests === true ? request({ op: "end-fenced" }) : undefined),
-    async setLease(instanceId, lease) {
-      if (hello.freezesGuests === true) await request({ op: "set-lease", instanceId, lease });
-      return hello.freezesGuests === true;
-    },
+    setNodeLease: (lease) => request({ op: "set-node-lease", lease }),
+    endFenced: () => request({ op: "end-fenced" }),
+    setLease: (instanceId, lease) => request({ op: "set-lease", instanceId, lease }),
     thaw: (instanceId, askedUptimeMs) => request({ op: "thaw", instanceId, askedUptimeMs }),
-    // A guardian of release 0.1.0 has never answered anybody.
-    readSilenceMs: async (nodeId, refuses) =>
-      hello.freezesGuests === true ? request({ op: "read-silence", nodeId, refuses }) : Infinity,
+    readSilenceMs: (nodeId, refuses) => request({ op: "read-silence", nodeId, refuses }),
     async openChannel(instanceId, channel) {
       return (await openStream(options, { op: "open-channel", instanceId, channel })).socket;
     },
     async openRenewals(instanceId) {
-      if (hello.freezesGuests !== true) return undefined;
       return (await openStream(options, { op: "open-renewals", instanceId })).socket;
     },
     async openSerial(serial) {
@@ -156,6 +146,16 @@ function requireSameProtocol(hello: HelloReply): HelloReply {
   const message = `the guardian uses protocol version ${hello.protocol}, which this node does not support`;
   throw new BlixardError("GUARDIAN_UNAVAILABLE", message, {
     hint: "Stop the VMs of this node, stop the guardian, and start the node again.",
+  });
+}
+
+/** A guardian outlives upgrades, so it can be older than the previous release. `deploy/debian/preinst` checks the same. */
+function requireSupportedRelease(hello: HelloReply): HelloReply {
+  if (hello.freezesGuests === true || hasFeature(hello, "featureLevels")) return hello;
+  const { pid } = hello.identity;
+  const message = `the guardian (process ${pid}) is of Blixard 0.1.0, which this release does not support`;
+  throw new BlixardError("VERSION_UNSUPPORTED", message, {
+    hint: `Run \`systemctl restart blixard-guardian\`, or without that service \`kill ${pid}\`, and start the node again. This shuts down the node's guests. To move them first, install Blixard 0.2.0 again and drain the node.`,
   });
 }
 

@@ -3,7 +3,7 @@ import { BlixardError } from "#base/errors.ts";
 import type { GuestLease, NodeLease } from "#model/cluster/guest-lease.ts";
 import type { Jail } from "#process/spawn.ts";
 import { isObject, type JsonObject, matchObject } from "./json-object.ts";
-import { exitReasons, type GroupLimits, type CurrentRequest, type GuestCommand, type PowerOff } from "./protocol.ts";
+import { exitReasons, type GroupLimits, type GuardianRequest, type GuestCommand, type PowerOff } from "./protocol.ts";
 
 const ID = /^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$/;
 const CHANNEL_NAME = /^[a-z][a-z0-9.-]{0,63}$/;
@@ -16,7 +16,7 @@ const MAXIMUM_WITNESSES = 64;
 const MAXIMUM_METADATA_BYTES = 32 * 1024;
 
 /** Parses a request and its ID. @throws BlixardError INVALID_ARGUMENT, UNIMPLEMENTED */
-export function parseRequest(line: string): { readonly id: number; readonly request: CurrentRequest } {
+export function parseRequest(line: string): { readonly id: number; readonly request: GuardianRequest } {
   const value = asObject(matchObject(line), "a request");
   const id = value["id"];
   if (typeof id !== "number" || !Number.isSafeInteger(id)) throw invalid("a request has no id");
@@ -29,7 +29,7 @@ export function parseRequestId(line: string): number {
   return typeof id === "number" && Number.isSafeInteger(id) ? id : 0;
 }
 
-function parseOperation(value: JsonObject): CurrentRequest {
+function parseOperation(value: JsonObject): GuardianRequest {
   switch (value["op"]) {
     case "hello":
       return { op: "hello", protocol: asNumber(value["protocol"], "protocol") };

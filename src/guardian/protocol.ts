@@ -8,8 +8,8 @@
  *   open-serial    frames down (offset, length, bytes), console input up
  *   open-renewals  deadlines of one guest up, each a line with the uptime in ms
  *
- * A guardian outlives daemons, so a newer daemon can meet an older guardian. Fields are only added; for other changes,
- * `protocol` increases.
+ * A guardian outlives daemons, so a newer daemon can meet an older guardian. Fields are only added, and
+ * `model/cluster/rolling-upgrade.ts` says what the guardian of the previous release lacks.
  */
 import { BlixardError, type ErrorCode, errorCodes } from "#base/errors.ts";
 import type { ProcessIdentity } from "#process/identity.ts";
@@ -54,16 +54,16 @@ export interface GuestCommand {
   readonly jail?: Jail | undefined;
   /** Directory of the serial log. It must exist. */
   readonly logDir: string;
-  /** The limit of that log. Without it, and in a guardian of release 0.1.0, it is 16 MiB. */
+  /** The limit of that log. Default: 16 MiB. */
   readonly logBytes?: number | undefined;
   readonly channels: readonly string[];
   /** Asks the guest to shut down, when it is written to a channel. Undefined: the guest is ended without a question. */
   readonly powerOff?: PowerOff | undefined;
   /** Absolute paths of files to open for reading. The guest itself may have no access to them. */
   readonly files: readonly string[];
-  /** The VM may start on another node. A guardian of release 0.1.0 kills the guest when the node's lease ends. */
+  /** The VM may start on another node, so the request `end-fenced` ends the guest. */
   readonly fenced: boolean;
-  /** Later guardians freeze the guest when this ends. Default: none. */
+  /** The guardian freezes the guest when this ends. Default: none. */
   readonly lease?: GuestLease | undefined;
   /** Undefined: the guest gets no control group. */
   readonly limits?: GroupLimits | undefined;
@@ -104,9 +104,6 @@ export interface GroupLimits {
   readonly reservedMemoryBytes: number;
 }
 
-/** A guardian of this release accepts these. */
-export type CurrentRequest = Exclude<GuardianRequest, { readonly op: "fence" }>;
-
 export type GuardianRequest =
   | { readonly op: "hello"; readonly protocol: number }
   | { readonly op: "list" }
@@ -116,8 +113,6 @@ export type GuardianRequest =
   | { readonly op: "limit"; readonly instanceId: string; readonly limits: GroupLimits }
   | { readonly op: "acknowledge"; readonly instanceId: string }
   | { readonly op: "read-secrets"; readonly instanceId: string }
-  /** Only a guardian of release 0.1.0 knows it. Null removes the deadline. */
-  | { readonly op: "fence"; readonly deadlineUptimeSeconds: number | null }
   | { readonly op: "set-node-lease"; readonly lease: NodeLease }
   | { readonly op: "set-lease"; readonly instanceId: string; readonly lease: GuestLease }
   | { readonly op: "thaw"; readonly instanceId: string; readonly askedUptimeMs: number }
@@ -195,7 +190,7 @@ export interface HelloReply {
   readonly opensVhostNet: boolean;
   /** Only `hasFeature` in `rolling-upgrade.ts` reads it. */
   readonly featureLevel?: number | undefined;
-  /** Absent: it is of release 0.1.0, and knows only the request `fence`. */
+  /** Absent: it is of release 0.1.0, which has the same `protocol`. */
   readonly freezesGuests?: boolean;
 }
 

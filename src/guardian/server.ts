@@ -16,7 +16,7 @@ import { parseRequest, parseRequestId } from "./parse-request.ts";
 import {
   encodeLine,
   type GuardianMessage,
-  type CurrentRequest,
+  type GuardianRequest,
   type HelloReply,
   MAXIMUM_LINE_BYTES,
   PROTOCOL_VERSION,
@@ -147,7 +147,7 @@ function serveClient(client: Client, options: GuardianServerOptions): void {
     }
   }
 
-  function openChannel(id: number, request: CurrentRequest & { op: "open-channel" }): void {
+  function openChannel(id: number, request: GuardianRequest & { op: "open-channel" }): void {
     const channel = options.guests.channel(request.instanceId, request.channel);
     if (channel === undefined)
       throw new BlixardError("GUEST_CHANNEL_UNAVAILABLE", `the guest has no ${request.channel} or has ended`);
@@ -164,7 +164,7 @@ function serveClient(client: Client, options: GuardianServerOptions): void {
   }
 
   /** The result is the offset from which frames continue. */
-  async function openSerial(id: number, request: CurrentRequest & { op: "open-serial" }): Promise<void> {
+  async function openSerial(id: number, request: GuardianRequest & { op: "open-serial" }): Promise<void> {
     using opening = new DisposableStack();
     const hub = await options.lendHub(request, opening);
     if (socket.destroyed) return;
@@ -181,7 +181,7 @@ function serveClient(client: Client, options: GuardianServerOptions): void {
   }
 }
 
-async function perform(request: Exclude<CurrentRequest, { op: `open-${string}` }>, options: GuardianServerOptions) {
+async function perform(request: Exclude<GuardianRequest, { op: `open-${string}` }>, options: GuardianServerOptions) {
   const { guests, fence, witness, caller, identity } = options;
   switch (request.op) {
     case "hello":

@@ -81,7 +81,7 @@ test("a node that leaves a failing server does not stay with a dead one", async 
 test("a registration goes to the server that has confirmed the heartbeat, and not to the silent one", async () => {
   const { asked, clock, controlPlane } = aCluster(["a:1", "b:1"]);
   await Promise.all([controlPlane.heartbeat("lease"), clock.advance(1_000)]);
-  await controlPlane.register(aRegistration(), true);
+  await controlPlane.register(aRegistration());
   assert.equal(asked.at(-1), "c:1");
 });
 

@@ -122,13 +122,13 @@ export function createFailoverControlPlane(options: FailoverControlPlaneOptions)
   }
 
   return {
-    register(registration, fenced, absenceMs) {
+    register(registration, absenceMs) {
       // The deadline of guests is not extended meanwhile, so it must not wait for a silent server, such as one whose role is changing.
       const server = standIn !== undefined && servers.all.includes(standIn) ? standIn : servers.current;
       standIn = undefined;
       return findingServers(
         server,
-        call((controlPlane) => controlPlane.register(registration, fenced, absenceMs), server),
+        call((controlPlane) => controlPlane.register(registration, absenceMs), server),
       );
     },
     heartbeat: (leaseId, onLate) => findingServers(servers.current, heartbeat(leaseId, onLate)),

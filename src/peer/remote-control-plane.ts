@@ -43,8 +43,8 @@ export function createRemoteControlPlane(options: RemoteControlPlaneOptions): Co
   const reportStatus = streamRequests(client.reportStatus, clock, { timeoutMs: REPORT_TIMEOUT_MS });
 
   return {
-    async register(node, fenced, absenceMs = 0) {
-      const registration = registrationMapping.toWire({ ...node, fenced });
+    async register(node, absenceMs = 0) {
+      const registration = registrationMapping.toWire(node);
       const { grant } = await client.registerNode({ instanceId, registration, absenceMs: BigInt(absenceMs) });
       return readPart(leaseGrantMapping, grant);
     },

@@ -198,8 +198,6 @@ export interface Runtime {
   setLease(lease: NodeLease): Promise<readonly string[]>;
   /** Ends all guests whose VMs may start on other nodes, or be replaced there. */
   endFencedGuests(): Promise<void>;
-  /** False: the guardian is of release 0.1.0. It ends all guests that may start elsewhere, and asks no witnesses. */
-  freezesGuests(): boolean;
   /**
    * Returns for how long the guardian of another node has had no answer from this one.
    * @param refuses it gets none in the next seconds either
@@ -273,8 +271,8 @@ export interface Machine {
   readonly connectNetwork?: (() => Promise<void>) | undefined;
   /** The last time that its lease ended. A frozen guest neither runs nor answers, and is killed without a thaw. */
   readonly freeze: GuestFreeze | undefined;
-  /** A frozen guest thaws if it gets no lease, or a deadline that is still to come. False: the guardian is too old. */
-  setLease(lease: GuestLease): Promise<boolean>;
+  /** A frozen guest thaws if it gets no lease, or a deadline that is still to come. */
+  setLease(lease: GuestLease): Promise<void>;
   /**
    * Thaws a guest with the lease of its node, unless that lease has ended since the store was asked.
    * @param askedUptimeMs after this time, the store has said that the VM is still here
@@ -378,8 +376,6 @@ export interface MachineDiskCopy {
   wasBegun(): Promise<boolean>;
   /** Resolves with whether this copy has got all data, also from an earlier daemon. */
   isFilled(epoch: number): Promise<boolean>;
-  /** Call this after `begin`. Returns whether the other host grants a lease (`disks/rules/copy-lease.ts`). */
-  grantsLease(): boolean;
   /** Rejects when the other host is gone, when the guest has waited too long for it, or when the signal is aborted. */
   keep(signal: AbortSignal, awaitStore?: AwaitStore): Promise<never>;
   /** The guest continues without the copy, which is incomplete from then on. */

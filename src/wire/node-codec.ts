@@ -7,6 +7,7 @@ import {
   ProcessorSchema,
 } from "#gen/api/blixard/v1/node_pb.ts";
 import {
+  type NodeRecord,
   NodeRecordSchema,
   OwnPortsRecordSchema,
   RouteListenerRecordSchema,
@@ -20,7 +21,7 @@ import type { OwnPorts } from "#model/cluster/own-ports.ts";
 import type { Processor } from "#model/cluster/processor.ts";
 import type { RouteListener, TunnelEndpoint } from "#model/network/network.ts";
 import { ifKnown, omitEmpty, oneOf, orElse, orFail, orUndefined, required, unchanged } from "./field-rules.ts";
-import { mapModel } from "./mapping.ts";
+import { type Mapping, mapModel } from "./mapping.ts";
 import { protocolCodec } from "./vm-network-codec.ts";
 import { acceleratorCodec, driverCodec } from "./vm-status-codec.ts";
 
@@ -45,7 +46,7 @@ const metricsMapping = mapModel<MetricsEndpoint>().to(MetricsEndpointSchema, {
   scheme: orFail(oneOf(["http", "https"]), "scheme"),
 });
 
-export const registrationMapping = mapModel<NodeRegistration>().to(NodeRecordSchema, {
+const nodeRecordMapping = mapModel<NodeRegistration & { readonly fenced: boolean }>().to(NodeRecordSchema, {
   capacity: required(resourcesMapping),
   driver: orElse(driverCodec, "qemu"),
   accelerator: orElse(acceleratorCodec, "none"),
@@ -61,6 +62,16 @@ export const registrationMapping = mapModel<NodeRegistration>().to(NodeRecordSch
   tunnel: mapModel<TunnelEndpoint>().to(TunnelRecordSchema, { wireGuard: orUndefined() }),
   location: orUndefined(),
 });
+
+/** Release 0.1.0 has stored a lease without witnesses as `fenced`. */
+export const registrationMapping: Mapping<NodeRegistration, NodeRecord> = {
+  schema: NodeRecordSchema,
+  toWire: (registration) => nodeRecordMapping.toWire({ ...registration, fenced: false }),
+  fromWire(record) {
+    const { fenced, ...registration } = nodeRecordMapping.fromWire(record);
+    return fenced ? { ...registration, guestLease: { witnesses: [] } } : registration;
+  },
+};
 
 export const serverPartMapping = mapModel<ServerPart>().to(ServerPartRecordSchema, { invitation: orUndefined() });
 

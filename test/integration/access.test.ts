@@ -315,7 +315,7 @@ describe("a certificate is refused with the reason", () => {
 });
 
 describe("a node", () => {
-  const own = { nodeId: "node-2", version: "0.1.0", addresses: ["127.0.0.2"], now: () => Date.now() };
+  const own = { nodeId: "node-2", version: "0.2.0", addresses: ["127.0.0.2"], now: () => Date.now() };
 
   function renewerOf(clusterId: string): (trust: TrustMaterial) => Promise<TrustMaterial> {
     const telemetry = createMemoryTelemetry();
@@ -475,21 +475,22 @@ describe("a node", () => {
   test("learns from its next heartbeat that it has lost its lease", async () => {
     const joined = await joinCluster({ ...own, invitation: await newToken("--role", "node") });
     using agent = connectAgent(joined);
-    const { leaseId } = await agent.controlPlane.register(aRegistration({ id: "node-2" }), false);
+    const { leaseId } = await agent.controlPlane.register(aRegistration({ id: "node-2" }));
     await agent.controlPlane.heartbeat(leaseId);
     await api.store.revokeLease(leaseId);
     await assert.rejects(agent.controlPlane.heartbeat(leaseId), { code: "LEASE_LOST" });
   });
 
   test("is refused if its version is too different, and can use the token later with another version", async () => {
-    const registration = aRegistration({ id: "node-1", version: "0.1.0" });
+    const registration = aRegistration({ id: "node-1", version: "0.2.0" });
     await api.nodes.register({ registration, instanceId: "first", leaseTtlMs: 60_000 });
     await waitFor("the node to be known", () => api.cache.snapshot().node("node-1")?.alive === true);
     const invitation = await newToken("--role", "node");
     await assert.rejects(
-      joinCluster({ ...own, version: "0.3.0", invitation }),
-      /node-2 has version 0.3.0, and node node-1 has 0.1.0/,
+      joinCluster({ ...own, version: "0.4.0", invitation }),
+      /node-2 has version 0.4.0, and node node-1 has 0.2.0/,
     );
-    await joinCluster({ ...own, version: "0.2.0", invitation });
+    await assert.rejects(joinCluster({ ...own, version: "0.1.0", invitation }), /node-2 has version 0.1.0/);
+    await joinCluster({ ...own, version: "0.3.0", invitation });
   });
 });

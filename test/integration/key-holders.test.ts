@@ -7,7 +7,7 @@ import { createPeerConnections } from "#peer/peer-connections.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { startProjects } from "#test/support/project-scene.ts";
 
-const own = { nodeId: "node-2", version: "0.1.0", addresses: [], now: () => Date.now() };
+const own = { nodeId: "node-2", version: "0.2.0", addresses: [], now: () => Date.now() };
 
 test("a token without a role admits a machine, and tells a person who tries it what to ask for", async (context) => {
   const { api, owner } = await startProjects(context);

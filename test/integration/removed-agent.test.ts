@@ -28,7 +28,7 @@ import { parseServerAddress } from "#base/url-parts.ts";
 import { clientTlsOptions, identityOptions } from "#trust/tls-options.ts";
 
 const RELEASES = ["this release", "0.1.0"] as const;
-const machine = { version: "0.1.0", addresses: [], now: Date.now };
+const machine = { version: "0.2.0", addresses: [], now: Date.now };
 
 /** The agent `thief` reads what it gets, and passes it on to the server. */
 async function start(context: TestContext, release: (typeof RELEASES)[number] = "this release") {

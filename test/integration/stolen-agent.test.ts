@@ -206,7 +206,7 @@ test("commands and programs work through an agent, and the audit log names it", 
 
 test("it cannot make others take it for a server", async (context) => {
   const { api, controlPlane, client } = await stealAgent(context);
-  await controlPlane.register(aRegistration({ id: "stolen", server: true, apiAddress: "10.0.0.9:7001" }), false);
+  await controlPlane.register(aRegistration({ id: "stolen", server: true, apiAddress: "10.0.0.9:7001" }));
   await waitFor("the registration", () => api.cache.snapshot().node("stolen"));
   assert.deepEqual(api.cache.snapshot().serverAddresses(), []);
   assert.match(await outcomeOf(client(MachineService).listSnapshots({})), /is not a server/);
@@ -217,7 +217,7 @@ test("it cannot put text into the firewall rules and tunnels of other nodes", as
   const wireGuard = { publicKey: Buffer.alloc(32, 1).toString("base64"), port: 7002 };
   const register = (values: Partial<TunnelEndpoint>) => {
     const tunnel = { address: "10.0.0.9", port: 7001, wireGuard, ...values };
-    return outcomeOf(controlPlane.register(aRegistration({ id: "stolen", tunnel }), false));
+    return outcomeOf(controlPlane.register(aRegistration({ id: "stolen", tunnel })));
   };
   for (const values of [
     ...["10.0.0.9\n# text", "example.com", "", "0.0.0.0", "224.0.0.1"].map((address) => ({ address })),
@@ -232,7 +232,7 @@ test("it cannot put text into the firewall rules and tunnels of other nodes", as
 test("it cannot put text into the lists of servers and members", async (context) => {
   const { controlPlane } = await stealAgent(context);
   const register = (values: { apiAddress?: string; peerUrl?: string }) =>
-    outcomeOf(controlPlane.register(aRegistration({ id: "stolen", ...values }), false));
+    outcomeOf(controlPlane.register(aRegistration({ id: "stolen", ...values })));
   for (const values of [{ apiAddress: "some text" }, { peerUrl: "https://some text" }, { peerUrl: "10.0.0.9:7002" }])
     assert.match(await register(values), /^INVALID_ARGUMENT/, JSON.stringify(values));
   assert.equal(await register({ apiAddress: "[fd00::9]:7001", peerUrl: "https://[fd00::9]:7002" }), "ok");
@@ -240,7 +240,7 @@ test("it cannot put text into the lists of servers and members", async (context)
 
 test("it cannot prevent its removal by sending heartbeats", async (context) => {
   const { api, owner, controlPlane } = await stealAgent(context);
-  const { leaseId } = await controlPlane.register(aRegistration({ id: "stolen" }), false);
+  const { leaseId } = await controlPlane.register(aRegistration({ id: "stolen" }));
   await waitFor("the registration", () => api.cache.snapshot().node("stolen")?.alive);
   assert.match(await owner.fail("node remove stolen --force"), /still answers.*--revoke/s);
   await controlPlane.heartbeat(leaseId);
@@ -283,7 +283,7 @@ test("it gets the images of its own VMs, and of others only the names", async (c
 
 test("it gets in advance only the images of VMs that could fail over to it", async (context) => {
   const { owner, addImage, controlPlane } = await stealAgent(context);
-  await controlPlane.register(aRegistration({ id: "stolen" }), false);
+  await controlPlane.register(aRegistration({ id: "stolen" }));
   const settings = { moves: "", held: " --on-node-loss hold", far: " --constraint zone=far" };
   for (const [name, more] of Object.entries(settings)) {
     await addImage("default", name);
@@ -373,7 +373,7 @@ test("it cannot fill the store with orphans or with large records", async (conte
   const large = "x".repeat(nodeShareLimits.recordBytes);
   await assert.rejects(report({ message: large }), { code: "REQUEST_TOO_LARGE" });
   const registration = aRegistration({ id: "stolen", acceleratorReason: large });
-  await assert.rejects(controlPlane.register(registration, false), { code: "REQUEST_TOO_LARGE" });
+  await assert.rejects(controlPlane.register(registration), { code: "REQUEST_TOO_LARGE" });
 
   const orphan = { description: undefined, diskBytes: 0 };
   const statuses = createStatusRepository(api.store);

@@ -73,8 +73,8 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   },
   "unleased-guest": {
     file: "disks/node/lease-keeper.ts",
-    right: "return setLease(machine, FROM_RELAY);",
-    wrong: 'return setLease(machine, "none");',
+    right: 'isLeased ? FROM_RELAY : "node"',
+    wrong: 'isLeased ? "none" : "node"',
     mix: "copies",
     seed: 31,
   },

@@ -70,7 +70,6 @@ export async function simulate(seed: number, mixName: MixName, onLine?: (line: s
     nodes: shape.pick(mix.nodes),
     servers: shape.pick(mix.servers),
     capacity: CAPACITY,
-    hasOldGuardian: planOldGuardians(seed),
     onLine,
   });
   const { history, scheduler } = cluster;
@@ -107,17 +106,6 @@ export async function simulate(seed: number, mixName: MixName, onLine?: (line: s
     failure: violation && { message: violation.message, history: history.explain() },
     simulatedMs: scheduler.nowMs,
     succeeded: [...scene.caller.successes],
-  };
-}
-
-/** In some runs, nodes follow the rule of release 0.1.0, until a new guardian upgrades them. */
-function planOldGuardians(seed: number): (nodeId: string) => boolean {
-  const random = randomFor(seed, "guardians");
-  const chance = random.pick([0, 0, 0.5]);
-  const upgraded = new Set<string>();
-  return (nodeId) => {
-    if (!random.chance(chance)) upgraded.add(nodeId);
-    return !upgraded.has(nodeId);
   };
 }
 

@@ -84,7 +84,7 @@ export function createFakeControlPlane(image: ImageManifest = anImage()): FakeCo
     get absenceMs() {
       return announcedAbsenceMs;
     },
-    async register(_registration, _fenced, absenceMs) {
+    async register(_registration, absenceMs) {
       check("register");
       registrations++;
       heldTtlMs = wantedTtlMs;
@@ -215,7 +215,6 @@ export function aMachine(script: MachineScript): Machine {
       atRest: async () => undefined,
       wasBegun: async () => false,
       isFilled: async () => false,
-      grantsLease: () => false,
       begin: () => Promise.reject(new Error("not asked for here")),
       beginNext: () => Promise.reject(new Error("not asked for here")),
       keepNext: () => Promise.reject(new Error("not asked for here")),
@@ -223,7 +222,7 @@ export function aMachine(script: MachineScript): Machine {
       end: async () => {},
     },
     freeze: undefined,
-    setLease: async () => true,
+    setLease: async () => undefined,
     thaw: async () => {},
     pause: async () => {},
     resume: async () => {},

@@ -3,7 +3,9 @@
  * daemons are objects in this process, which can end at any moment.
  */
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { mkdtemp, readFile, rm } from "node:fs/promises";
+import { connect, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
@@ -208,7 +210,7 @@ export class CopyHost {
       clock,
       lifetime,
     });
-    const relay = createRelayProcess(this.files, process.identity, clock, async () => undefined);
+    const relay = createRelayProcess(this.files, process.identity, clock, () => connectToSink(this.files));
     this.#mirror = createCopySender({
       ports: { jobs, relay, files: createSenderFiles(this.files.directory) },
       vmId: this.files.vmId,
@@ -233,4 +235,15 @@ export class CopyHost {
     await this.killGuest();
     await Promise.all([endRelay(this.files.directory.root), this.#server.end(this.files.vmId)]);
   }
+}
+
+/** Stands in for the guardian, and discards the renewals of the guest's lease. */
+async function connectToSink({ directory }: VmFiles): Promise<Socket> {
+  const path = join(directory.root, "sink.sock");
+  const server = createServer((accepted) => void accepted.on("error", () => undefined).resume().unref());
+  await once(server.listen(path), "listening");
+  const socket = connect(path);
+  await Promise.all([once(socket, "connect"), once(server, "connection")]);
+  server.close();
+  return socket;
 }

@@ -61,7 +61,7 @@ export async function movableWeb(caller: Caller): Promise<void> {
   await runningWeb(caller);
   const { cache, store } = caller.api;
   for (const id of ["node-1", "node-2"]) {
-    const registration = { ...aRegistration({ id, apiAddress: `${id}:7100` }), fenced: true };
+    const registration = aRegistration({ id, apiAddress: `${id}:7100` });
     await createNodeRepository(store).register({ registration, instanceId: id, leaseTtlMs: 600_000 });
   }
   const { intent } = cache.snapshot().findVm("web") ?? assert.fail("the VM exists");

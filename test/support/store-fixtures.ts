@@ -97,7 +97,7 @@ export function aRegistration(overrides: Partial<NodeRegistration> = {}): NodeRe
       job: "blixard/blixard",
       instance: "627cc493-f310-47de-96bd-71410b7dec09",
     },
-    fenced: true,
+    guestLease: { witnesses: [] },
     peerUrl: undefined,
     location: "boot-1 disk-1",
     ...overrides,

@@ -15,17 +15,17 @@ import { hasSameContent } from "#base/same-content.ts";
 import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { heartbeatTiming, LEASE_TTL_MS } from "#model/cluster/lease-timing.ts";
-import { isFencing } from "#model/cluster/node.ts";
+import { isFencing, type NodeRegistration } from "#model/cluster/node.ts";
 import { isRemoval } from "#model/cluster/node-removal.ts";
 import { atMost, NOT_NEEDED, pause, retryWhile, succeeds, unlessAborted, untilNextIntervalMs } from "#base/waiting.ts";
 import type { Logger, Telemetry } from "#telemetry/port.ts";
-import type { AgentRegistration, ControlPlane, Heartbeat } from "../control-plane.ts";
+import type { ControlPlane, Heartbeat } from "../control-plane.ts";
 import { createNodeLeaseKeeper, type FenceRule, NO_FENCE, type NodeLeaseOptions } from "./node-lease.ts";
 
 export interface HeartbeatOptions extends Pick<NodeLeaseOptions, "runtime" | "witnessBind"> {
   readonly controlPlane: Pick<ControlPlane, "register" | "heartbeat">;
   /** When its `server` or what it offers to guests changes, the node registers again. */
-  readonly registration: () => AgentRegistration;
+  readonly registration: () => NodeRegistration;
   /**
    * The lease was lost, and VMs may have moved to other nodes. The node registers again when this has resolved. It is
    * not called again before `onReturned`, even if the node loses further leases.
@@ -92,12 +92,11 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
   }
 
   async function register(rule: FenceRule, absenceMs?: number): Promise<LeaseGrant> {
-    const { fenced, ...promised } = rule;
     // After a planned stop, the machine may reboot or get another data directory.
-    const sent = { ...registration(), ...promised, ...(absenceMs !== undefined && { location: undefined }) };
+    const sent = { ...registration(), ...rule, ...(absenceMs !== undefined && { location: undefined }) };
     const sending = sendingNow();
     // The answer can be lost, so the new lease must cover the deadline that the guests have.
-    const grant = await controlPlane.register(sent, fenced, absenceMs ?? (leaseId === undefined ? 0 : last?.ttlMs));
+    const grant = await controlPlane.register(sent, absenceMs ?? (leaseId === undefined ? 0 : last?.ttlMs));
     knownRule = rule;
     await confirm(sending, grant);
     knownAs = changingPartOf(sent);
@@ -209,7 +208,7 @@ function judgeFirstFailures(logger: Logger): (error: unknown) => boolean {
 }
 
 /** The rest of what a node offers follows from these. */
-function changingPartOf(registration: AgentRegistration): string {
+function changingPartOf(registration: NodeRegistration): string {
   const { server, acceleratorReason, hypervisorVersion, processor, missingLimits, addresses } = registration;
   const knowsProcessor = processor !== undefined;
   return JSON.stringify([

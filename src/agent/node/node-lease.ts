@@ -11,15 +11,14 @@ import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { isFencing, type NodeRegistration } from "#model/cluster/node.ts";
 import type { Runtime } from "#runtime/runtime.ts";
 import type { Logger } from "#telemetry/port.ts";
-import type { AgentRegistration } from "../control-plane.ts";
 
 /** The node promises this about its guests. */
-export type FenceRule = Pick<NodeRegistration, "fenced" | "guestLease">;
-export const NO_FENCE: FenceRule = { fenced: false };
+export type FenceRule = Pick<NodeRegistration, "guestLease">;
+export const NO_FENCE: FenceRule = {};
 
 export interface NodeLeaseOptions {
-  readonly runtime: Pick<Runtime, "setLease" | "freezesGuests">;
-  readonly registration: () => AgentRegistration;
+  readonly runtime: Pick<Runtime, "setLease">;
+  readonly registration: () => NodeRegistration;
   /** The guardian of a server answers here. That of a node on loopback shows with this port that it lives. */
   readonly witnessBind?: NodeLease["bind"];
   readonly telemetry: { readonly logger: Logger };
@@ -37,16 +36,14 @@ export function createNodeLeaseKeeper(options: NodeLeaseOptions): NodeLeaseKeepe
   /** An earlier daemon may have set a deadline. */
   let mayHaveDeadline = true;
   let silent: readonly string[] = [];
-  let own: Pick<AgentRegistration, "id" | "apiAddress"> | undefined;
+  let own: Pick<NodeRegistration, "id" | "apiAddress"> | undefined;
   const ownNode = () => (own ??= registration());
 
-  /** Servers of release 0.1.0 name no witnesses, and its guardian stays until the node has no guests. */
   function ruleFor({ mustFence, witnesses = [] }: LeaseGrant): FenceRule {
     if (!mustFence) return NO_FENCE;
-    if (witnesses.length === 0 || !runtime.freezesGuests()) return { fenced: true };
     const others = witnesses.filter((each) => each !== ownNode().apiAddress);
     // The only server of an external store is its own witness.
-    return { fenced: false, guestLease: { witnesses: others.length > 0 ? others : witnesses } };
+    return { guestLease: { witnesses: others.length > 0 ? others : witnesses } };
   }
 
   return {
@@ -73,8 +70,8 @@ export function createNodeLeaseKeeper(options: NodeLeaseOptions): NodeLeaseKeepe
   };
 }
 
-/** The rule of release 0.1.0 promises that only heartbeats renew the lease. */
+/** A rule without witnesses promises that only heartbeats renew the lease. */
 function witnessesFor(rules: readonly FenceRule[]): readonly string[] {
-  if (rules.some(({ fenced }) => fenced)) return [];
+  if (rules.some(({ guestLease }) => guestLease?.witnesses.length === 0)) return [];
   return [...new Set(rules.flatMap(({ guestLease }) => guestLease?.witnesses ?? []))];
 }

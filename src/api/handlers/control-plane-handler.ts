@@ -64,12 +64,12 @@ export function createControlPlaneHandler(ports: ControlPlanePorts): ServiceImpl
       if (registration === undefined) throw invalid("registration", "there is no registration", "Send one.");
       checkNode(context, registration.id, "registration.id");
       await share.admit(RegisterNodeRequestSchema, request, writerOf(context));
-      const { fenced, ...node } = registrationMapping.fromWire(registration);
+      const node = registrationMapping.fromWire(registration);
       if (node.tunnel !== undefined) requireValidTunnel(node.tunnel, "registration.tunnel");
       requireValidAddresses(node);
       // Users and nodes would trust a node that calls itself a server.
       const server = node.server && isCalledByServer(context.values);
-      const grant = await portOf(context, instanceId).register({ ...node, server }, fenced, Number(absenceMs));
+      const grant = await portOf(context, instanceId).register({ ...node, server }, Number(absenceMs));
       return { grant: leaseGrantMapping.toWire(grant) };
     },
     async *renewLease(requests, context) {

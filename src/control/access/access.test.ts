@@ -68,7 +68,7 @@ async function logIn(token: string, requestPem?: string) {
 }
 
 async function join(token: string, nodeId: string, requestPem?: string) {
-  const node = { nodeId, addresses: ["10.0.0.2"], version: "0.1.0" };
+  const node = { nodeId, addresses: ["10.0.0.2"], version: "0.2.0" };
   return membership.join({ ...node, token, requestPem: requestPem ?? (await newRequest()) });
 }
 

@@ -15,7 +15,7 @@ test("guests count as frozen only when the last heartbeat before a late registra
   const clock = createManualClock();
   const store = createMemoryKeyValueStore({ clock });
   const nodes = createNodeRepository(store);
-  const registration = aRegistration({ fenced: false, guestLease: { witnesses: ["a:1"] } });
+  const registration = aRegistration({ guestLease: { witnesses: ["a:1"] } });
   const request = { registration, instanceId: "daemon", leaseTtlMs: LEASE_TTL_MS };
   const { leaseId } = await nodes.register(request);
 

@@ -68,27 +68,27 @@ async function aStore(context: TestContext, arrival?: Promise<void>) {
 
 test("a node with an incompatible release is refused, unless the others are away", async (context) => {
   const { store, cache, gateway } = await aStore(context);
-  const register = (id: string, version: string) => gateway(id).register(aRegistration({ id, version }), true);
-  const { leaseId } = await register("old", "0.1.0");
-  await register("next", "0.2.0");
+  const register = (id: string, version: string) => gateway(id).register(aRegistration({ id, version }));
+  const { leaseId } = await register("old", "1.1.0");
+  await register("next", "1.2.0");
   await waitFor("both to be known", () => cache.snapshot().nodes().length === 2);
-  await assert.rejects(register("newest", "0.3.0"), { code: "VERSION_UNSUPPORTED" });
+  await assert.rejects(register("newest", "1.3.0"), { code: "VERSION_UNSUPPORTED" });
   await store.revokeLease(leaseId);
   await waitFor("the old node to be away", () => cache.snapshot().node("old")?.alive === false);
-  await register("newest", "0.3.0");
+  await register("newest", "1.3.0");
   await waitFor("the newest to be known", () => cache.snapshot().node("newest")?.alive === true);
-  await assert.rejects(register("old", "0.1.0"), { code: "VERSION_UNSUPPORTED" }, "it returns when it is upgraded");
-  await register("old", "0.2.0");
+  await assert.rejects(register("old", "1.1.0"), { code: "VERSION_UNSUPPORTED" }, "it returns when it is upgraded");
+  await register("old", "1.2.0");
 });
 
 test("a node of 0.1.0 is refused once an image has layer files", async (context) => {
   const { store, cache, gateway } = await aStore(context);
-  const register = (id: string) => gateway(id).register(aRegistration({ id, knowsImageLayers: undefined }), true);
+  const register = (id: string) => gateway(id).register(aRegistration({ id, knowsImageLayers: undefined }));
   await register("early");
   const files = anImage().files.map((file) => ({ ...file, role: "layers" as const }));
   await cache.waitForRevision((await createImageRepository(store).create(anImage({ files }))).revision);
   await assert.rejects(register("late"), { code: "VERSION_UNSUPPORTED" });
-  await gateway("late").register(aRegistration({ id: "late" }), true);
+  await gateway("late").register(aRegistration({ id: "late" }));
 });
 
 /** The leader gives the node a consensus member. */
@@ -105,7 +105,7 @@ async function inviteTo({ store, cache }: Awaited<ReturnType<typeof aStore>>, no
 test("guests of servers survive the restart of another one while a third is off, because nobody could start them elsewhere", async (context) => {
   const scene = await aStore(context);
   const { store, cache, gateway } = scene;
-  const register = (id: string) => gateway(id).register(aRegistration({ id }), true);
+  const register = (id: string) => gateway(id).register(aRegistration({ id }));
   const [first, , third] = [await register("one"), await register("two"), await register("three")];
   for (const id of ["one", "two", "three"]) await inviteTo(scene, id);
   const ttlOf = ({ ttlMs, registerAgain }: LeaseGrant) => [ttlMs, registerAgain];
@@ -125,7 +125,7 @@ test("guests of servers survive the restart of another one while a third is off,
 
 test("a lease that a deposed leader renews without a majority extends no deadline", async (context) => {
   const { store, cache, gateway } = await aStore(context);
-  const { leaseId } = await gateway("agent").register(aRegistration({ id: "agent", server: false }), true);
+  const { leaseId } = await gateway("agent").register(aRegistration({ id: "agent", server: false }));
   await waitFor("the node to be known", () => cache.snapshot().heartbeats.has("agent"));
   context.mock.method(store, "get", () => Promise.reject(new BlixardError("QUORUM_LOST", "no majority")));
   await store.renewLease(leaseId);
@@ -137,7 +137,7 @@ test("guests of the only server have no fencing deadline, because no other node 
   const { cache, gateway } = scene;
   const invite = (nodeId: string): Promise<void> => inviteTo(scene, nodeId);
   const mustFence = async (nodeId: string): Promise<boolean> =>
-    (await gateway(nodeId).register(aRegistration({ id: nodeId }), false)).mustFence;
+    (await gateway(nodeId).register(aRegistration({ id: nodeId }))).mustFence;
   await mustFence("server");
   await mustFence("agent");
   await waitFor("both to be known", () => cache.snapshot().nodes().length === 2);

@@ -86,7 +86,6 @@ function isIndispensable(view: StoreView, nodeId: string): boolean {
   return servers.length > 2 && servers.includes(nodeId) && toleratedLosses(servers.length, alive) <= 0;
 }
 
-/** A leader of release 0.1.0 could not use their word, so nodes follow its rule until all servers are upgraded. */
 function witnessesOf(view: StoreView, members: readonly string[]): readonly string[] | undefined {
   if (view.registrations.size <= 1) return undefined;
   // An external store has no members on the nodes.
@@ -94,7 +93,6 @@ function witnessesOf(view: StoreView, members: readonly string[]): readonly stri
     members.length > 0
       ? members.flatMap((id) => view.node(id) ?? [])
       : view.nodes().filter(({ server, removed }) => server && !removed);
-  if (servers.some(({ marksCertificates }) => marksCertificates !== true)) return undefined;
   return servers.flatMap(({ apiAddress }) => apiAddress ?? []).toSorted();
 }
 
@@ -163,13 +161,13 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
   }
 
   return {
-    async register(registration, fenced, absenceMs = 0) {
+    async register(registration, absenceMs = 0) {
       const view = cache.snapshot();
       checkRelease({ id: nodeId, version: registration.version }, liveNodes(view));
       requireKnownImages(view, { ...registration, id: nodeId });
       const leaseTtlMs = isIndispensable(view, nodeId) ? PLANNED_ABSENCE_MS : LEASE_TTL_MS;
       const lease = await nodes.register({
-        registration: { ...registration, id: nodeId, fenced },
+        registration: { ...registration, id: nodeId },
         instanceId,
         leaseTtlMs: Math.max(leaseTtlMs, Math.min(absenceMs, MAXIMUM_ABSENCE_MS)),
       });

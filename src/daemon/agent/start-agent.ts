@@ -6,7 +6,6 @@ import type { networkInterfaces } from "node:os";
 import { createAgent, type Agent, type AgentOptions } from "#agent/agent.ts";
 import { createNodeBackups } from "#agent/backup/node-backups.ts";
 import type { NodeBackups } from "#agent/backups.ts";
-import type { AgentRegistration } from "#agent/control-plane.ts";
 import { type NodeMetricsOptions, observeNode } from "#agent/node/node-metrics.ts";
 import { deliveredAddresses } from "#agent/node/node-networks.ts";
 import type { MeasuredResources } from "#agent/node/node-resources.ts";
@@ -21,6 +20,7 @@ import { routeKind } from "#kinds/declared/network/route.ts";
 import { serviceKind } from "#kinds/declared/network/service.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
+import type { NodeRegistration } from "#model/cluster/node.ts";
 import { FEATURE_LEVEL, RELEASE_FLAGS } from "#model/cluster/rolling-upgrade.ts";
 import { recentUsage } from "#model/usage.ts";
 import type { VolumeFile } from "#disks/rules/vm-volumes.ts";
@@ -50,10 +50,10 @@ export interface AgentParts extends NodeRuntime {
 /** The agent knows this about its machine. */
 export interface NodeHost extends Pick<AgentOptions, "readUptimeMs"> {
   readonly resources: MeasuredResources;
-  readonly addresses: AgentRegistration["hostAddresses"];
-  readonly apiAddress: AgentRegistration["apiAddress"];
+  readonly addresses: NodeRegistration["hostAddresses"];
+  readonly apiAddress: NodeRegistration["apiAddress"];
   readonly location: string;
-  readonly etcdVersion?: () => AgentRegistration["etcdVersion"];
+  readonly etcdVersion?: () => NodeRegistration["etcdVersion"];
   readonly readInterfaces: typeof networkInterfaces;
   readonly readPressure: NodeMetricsOptions["readPressure"];
   readonly readTotals: AgentOptions["readHostTotals"];
@@ -138,7 +138,7 @@ function registrationOf(
   environment: StartEnvironment,
   { capabilities, networkSupport, host, link }: AgentParts,
   objects: NodeObjects,
-): Omit<AgentRegistration, "startTimeMs"> {
+): Omit<NodeRegistration, "startTimeMs"> {
   const { config, peerListener } = environment;
   // It may be an address that a router translates.
   const tunnelAddresses = networkSupport.kind === "supported" ? [networkSupport.endpoint.address] : [];

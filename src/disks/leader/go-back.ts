@@ -5,7 +5,6 @@ import { dataOf, remainingFilesOf, volumeKind } from "#kinds/declared/volume.ts"
 import type { DiskSet } from "../rules/disk-set.ts";
 import { hasLeaseEnded, ruleOfVm } from "#model/cluster/node-loss.ts";
 import { isAnswering } from "#model/cluster/node-verdict.ts";
-import { mayStartElsewhere } from "../rules/disk-copy.ts";
 import { moveVm } from "#model/vm/move-vm.ts";
 import { activeNodesOf } from "#model/vm/vm-assignments.ts";
 import { disksToReturnTo } from "../rules/vm-disk-sets.ts";
@@ -13,7 +12,6 @@ import { isEnding } from "#model/vm/vm-intent.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { VmMove, VmPlacement } from "#model/vm/vm-placement.ts";
 import {
-  effectiveSpecOf,
   findVolumeReport,
   hasArrived,
   isMissing,
@@ -122,8 +120,7 @@ function requireNoGuest(view: StoreView, vm: Vm): void {
   }
   if (node === undefined || node.removed) return;
   // A guest with two copies runs on without a lease once its copy has ended.
-  const hasLease = node.fenced ? mayStartElsewhere(effectiveSpecOf(vm)) : ruleOfVm(vm) === "exclusive";
-  if (hasLease && hasLeaseEnded(node)) return;
+  if (ruleOfVm(vm) === "exclusive" && hasLeaseEnded(node)) return;
   throw conflict(
     vm,
     `${node.id} does not answer, and the guest may still run there`,

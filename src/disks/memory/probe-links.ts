@@ -1,6 +1,6 @@
 /** Carries the probes of a simulated relay to the lease servers of other hosts, and their answers back. */
 import type { Host } from "#runtime/simulated/host-state.ts";
-import type { Ticket } from "../ports.ts";
+import type { ServerTicket } from "../ports.ts";
 import type { LeaseOptions, ProbeConnection, ProbeListener } from "../protocol/relay-lease.ts";
 
 export interface ProbeLinks extends Pick<LeaseOptions, "dial" | "knock"> {
@@ -11,7 +11,7 @@ export interface ProbeLinks extends Pick<LeaseOptions, "dial" | "knock"> {
 }
 
 interface Link extends ProbeConnection {
-  readonly ticket: Ticket;
+  readonly ticket: ServerTicket;
   readonly listener: ProbeListener;
   openProbes: number;
 }
@@ -19,7 +19,7 @@ interface Link extends ProbeConnection {
 export function createProbeLinks({ reach }: Host): ProbeLinks {
   const links = new Set<Link>();
 
-  function stateOf({ host, key }: Ticket): "silent" | "stalled" | "ended" | "answering" {
+  function stateOf({ host, key }: ServerTicket): "silent" | "stalled" | "ended" | "answering" {
     // Without other hosts, a copy never falls silent.
     if (reach === undefined) return "answering";
     const other = reach(host);

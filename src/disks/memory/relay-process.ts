@@ -3,7 +3,7 @@ import { NOT_NEEDED } from "#base/waiting.ts";
 import type { ByteRange } from "#nbd/nbd-client.ts";
 import type { Host } from "#runtime/simulated/host-state.ts";
 import type { ServedFile } from "#runtime/simulated/simulated-host.ts";
-import type { RelaySettings, Ticket } from "../ports.ts";
+import type { RelaySettings, ServerTicket } from "../ports.ts";
 import { createRelay, type Relay, type RelayedDisk } from "../protocol/relay.ts";
 import type { GuestWrite, ServerListener } from "../protocol/relay-disk.ts";
 import { PROBE_INTERVAL_MS } from "../rules/copy-lease.ts";
@@ -89,7 +89,7 @@ export class MemoryRelay {
     for (const connection of this.#connections) connection.closedAtMs ??= this.#host.clock.monotonicMs();
   }
 
-  #dial({ host: hostName, key }: Ticket, epoch: number, { disk, sizeBytes }: RelayedDisk<MemoryWrite>): void {
+  #dial({ host: hostName, key }: ServerTicket, epoch: number, { disk, sizeBytes }: RelayedDisk<MemoryWrite>): void {
     const { reach, clock } = this.#host;
     // The relay connects directly, and that path can fail while the daemons reach each other.
     const server = reach?.(hostName)?.findServer(key);

@@ -7,13 +7,12 @@
  * Two kinds of guests start with their link down. One that takes over waits until the old guest must be frozen. One that
  * continues its copy waits for its first lease, because the copy's node may be taking over at this moment.
  */
-import { BlixardError } from "#base/errors.ts";
 import { firstLeaseOf, type GuestLease } from "#model/cluster/guest-lease.ts";
 import { guestRuleOf } from "#model/cluster/guest-rule.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import type { Machine } from "#runtime/runtime.ts";
 import type { VmEnvironment } from "#agent/vm/vm-environment.ts";
-import { isLeased, NETWORK_HOLD_MS } from "../rules/copy-lease.ts";
+import { NETWORK_HOLD_MS } from "../rules/copy-lease.ts";
 import { assignedDiskSet } from "./claim-disks.ts";
 import type { CopiedMachine } from "./disk-scrubber.ts";
 
@@ -64,11 +63,10 @@ export function createLeaseKeeper(
     });
   }
 
-  async function setLease(machine: Machine, lease: GuestLease): Promise<boolean> {
+  async function setLease(machine: Machine, lease: GuestLease): Promise<void> {
     const setting = { ...task, vmId: machine.vmId, warning: "cannot change the lease of a guest" };
-    const isAccepted = await tasks.retry(setting, () => machine.setLease(lease));
+    await tasks.retry(setting, () => machine.setLease(lease));
     connect(machine);
-    return isAccepted;
   }
 
   return {
@@ -87,12 +85,11 @@ export function createLeaseKeeper(
       const rule = assignment && guestRuleOf(assignment.spec, assignment.owner);
       await setLease(machine, rule === undefined || rule === "two_copies" ? "none" : firstLeaseOf(rule));
     },
-    async withCopy({ assignment, copy, machine }) {
+    async withCopy({ assignment, machine }) {
       // The next run of a job relies on the node's lease, and a run is not started again anyway.
-      if (assignment.owner?.kind !== "job" && machine.diskCopy.grantsLease()) return setLease(machine, FROM_RELAY);
-      if (isLeased(copy)) throw new BlixardError("NODE_UNREACHABLE", "the other node grants no lease");
-      await setLease(machine, "node");
-      return false;
+      const isLeased = assignment.owner?.kind !== "job";
+      await setLease(machine, isLeased ? FROM_RELAY : "node");
+      return isLeased;
     },
     connect,
   };

@@ -98,7 +98,9 @@ test("a complete copy gets each snapshot, and stops counting before one is made 
   t.mock.method(runtime, "launch", async (...request: Parameters<typeof launch>): Promise<Machine> => {
     const machine = await launch(...request);
     const keep = (signal: AbortSignal) => unlessAborted(new Promise<never>(() => undefined), signal);
-    return { ...machine, diskCopy: { ...machine.diskCopy, begin: async () => 0, grantsLease: () => false, keep } };
+    // No relay would renew the lease of the guest.
+    const setLease = async (): Promise<void> => undefined;
+    return { ...machine, setLease, diskCopy: { ...machine.diskCopy, begin: async () => 0, keep } };
   });
   await start(anAssignment({}, spec));
   await assign(anAssignment({ diskCopy }, spec));

@@ -143,8 +143,6 @@ export function createCopySender(options: CopySenderOptions): CopySender {
         state.change(() => (either.throwIfAborted(), { next: { epoch, isComplete } }));
       // No write waits for a host that cannot be reached at all.
       await awaitConnections(watch, options, either);
-      if (current?.watch.grantsLease === true && !watch.grantsLease)
-        throw new BlixardError("NODE_UNREACHABLE", "the other node has an older release, which grants no lease");
       await note(false);
       // Compared ranges stay equal only if the relay already knows this copy.
       await relay.openWithCopies(either);
@@ -241,7 +239,6 @@ export function createCopySender(options: CopySenderOptions): CopySender {
         inTurn(() => checkJobs(jobs)),
       ),
     isFilled: async (epoch) => isFilled(await state.read(), epoch),
-    grantsLease: () => requireCurrent().watch.grantsLease,
     beginNext: (route, { isRepair = false }, signal) => fillNext(route, isRepair, signal),
     keepNext: (route, signal) => watchNext(route, signal, () => new Promise<never>(() => {})),
     scrub: async ({ isUrgent }, signal) => comparisons.scrub(requireCurrent().route, isUrgent, signal),

@@ -54,7 +54,7 @@ const answerSchema = z.partial(
     disks: z.array(z.object({ name: z.string(), sizeBytes: bytes, tags: z.readonly(z.array(z.string())) })),
     /** The disks began with the data of an idle set that had this baseline. */
     continued: divergenceSchema,
-    ticket: z.extend(serverSchema, { lease: z.optional(serverSchema) }),
+    ticket: z.extend(serverSchema, { lease: serverSchema }),
   }),
 );
 export type SessionAnswer = z.output<typeof answerSchema> & { readonly data?: Buffer };

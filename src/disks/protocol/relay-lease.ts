@@ -5,13 +5,13 @@
  * If the answers stop, it knocks at the server's port. The other host's kernel answers that even if its programs get no
  * processor time, which tells a slow host from one that is dead or cut off.
  */
-import type { LeaseStatus, Ticket } from "../ports.ts";
+import type { LeaseStatus, ServerTicket } from "../ports.ts";
 import { COPY_LEASE_MS } from "../rules/copy-lease.ts";
 
 export interface RelayLease {
   setCopies(epochs: readonly number[]): void;
   /** It has no effect if the present connection serves. */
-  connect(epoch: number, ticket: Ticket): Promise<void>;
+  connect(epoch: number, ticket: ServerTicket): Promise<void>;
   /** Call this every `PROBE_INTERVAL_MS`. */
   probe(): void;
   /** It knocks if that is due, because only a daemon that asks can act on the result. Undefined: there was no ticket. */
@@ -24,9 +24,9 @@ export interface LeaseOptions {
   /** This is the guardian's clock. */
   readonly readUptimeMs: () => number;
   /** @param listener must not be called before the result has resolved */
-  readonly dial: (ticket: Ticket, listener: ProbeListener) => Promise<ProbeConnection>;
+  readonly dial: (ticket: ServerTicket, listener: ProbeListener) => Promise<ProbeConnection>;
   /** Calls `onAnswer` if the host's kernel accepts or refuses a connection. */
-  readonly knock: (ticket: Ticket, onAnswer: () => void) => void;
+  readonly knock: (ticket: ServerTicket, onAnswer: () => void) => void;
   /** The guest may run until this uptime. */
   readonly renew: (deadlineMs: number) => void;
 }
@@ -44,7 +44,7 @@ export interface ProbeListener {
 
 /** The host of one copy. All times are uptimes. */
 interface Grantor {
-  ticket: Ticket;
+  ticket: ServerTicket;
   isDialing: boolean;
   link?: { readonly connection: ProbeConnection; readonly sentMs: number[]; hasAnswered: boolean } | undefined;
   /** The last probe that was answered was sent at this time. */

@@ -7,7 +7,7 @@
  * cheaper, but would need a compiler and a TLS library of its own.
  */
 import type { Clock } from "#base/clock.ts";
-import type { DiskRanges, LogStatus, RelaySettings, RelayStatus, Ticket } from "../ports.ts";
+import type { DiskRanges, LogStatus, RelaySettings, RelayStatus, ServerTicket, Ticket } from "../ports.ts";
 import { createRelayDisk, type GuestWrite, type RelayDisk, type RelayDiskOptions } from "./relay-disk.ts";
 import { createRelayLease, type LeaseOptions } from "./relay-lease.ts";
 import { type ActivityLog, createActivityLog, type LogStorage } from "./activity-log.ts";
@@ -42,7 +42,7 @@ export interface RelayedDisk<Write extends GuestWrite> {
 export interface RelayOptions<Write extends GuestWrite> {
   readonly clock: Pick<Clock, "now" | "monotonicMs">;
   /** Opens a connection, and passes it to `RelayDisk.connect`. It must refuse a server whose disk has another size. */
-  readonly dial: (ticket: Ticket, epoch: number, relayed: RelayedDisk<Write>) => Promise<void>;
+  readonly dial: (ticket: ServerTicket, epoch: number, relayed: RelayedDisk<Write>) => Promise<void>;
   readonly lease: LeaseOptions;
   /** @param index is the place of the disk in the settings */
   readonly openLog: (index: number, sizeBytes: number) => LogStorage;
@@ -107,14 +107,14 @@ export function createRelay<Write extends GuestWrite>(options: RelayOptions<Writ
       const relayed = disks.get(name);
       if (relayed === undefined) return;
       const copy = newsOf(epoch);
-      const use = (server: Ticket, connect: (server: Ticket) => Promise<void>): Promise<void> =>
+      const use = (server: ServerTicket, connect: (server: ServerTicket) => Promise<void>): Promise<void> =>
         connect(server).catch((error: unknown) => {
           const reason = error instanceof Error ? error.message : "unknown error";
           copy.problem = `its TCP port ${server.port} cannot be used: ${reason}`;
         });
       copy.connecting.add(relayed);
       await Promise.all([
-        ticket.lease && use({ ...ticket.lease, host: ticket.host }, (server) => lease.connect(epoch, server)),
+        use({ ...ticket.lease, host: ticket.host }, (server) => lease.connect(epoch, server)),
         use(ticket, (server) => dial(server, epoch, relayed)),
       ]);
       copy.connecting.delete(relayed);

@@ -76,7 +76,7 @@ export function createLogRenewal(options: RenewalOptions): LogRenewal {
     if (epoch === undefined || holds > 0) return;
     const link = await relay.open(lifetime);
     const status = await link.inspectLog();
-    if (status === undefined || (renewed?.epoch === epoch && !isDue(status, renewed.atMs))) return;
+    if (renewed?.epoch === epoch && !isDue(status, renewed.atMs)) return;
     await link.ageLog();
     if (!(await jobs.announceAnew())) return;
     await jobs.syncDisks();

@@ -18,8 +18,6 @@ export interface RelayWatch {
   readonly silentMs: number;
   /** The other host is not merely slow: its kernel is silent, or its servers have ended and no daemon starts new ones. */
   readonly isGone: boolean;
-  /** The other host grants leases. This is known once it is connected. */
-  readonly grantsLease: boolean;
   /** It has a connection for each disk. */
   readonly isConnected: boolean;
   /** Explains why a connection is missing. It may be empty. */
@@ -53,7 +51,6 @@ export function watchRelay(options: RelayWatchOptions, signal: AbortSignal): Rel
   /** The relay last answered at this time. */
   let statusAtMs = clock.monotonicMs();
   let connectedAtMs = statusAtMs;
-  let grantsLease = false;
   /** Explains why the last request for tickets has failed. */
   let problem = "";
   let attempts = 0;
@@ -84,7 +81,6 @@ export function watchRelay(options: RelayWatchOptions, signal: AbortSignal): Rel
     status = await link.status(route.epoch);
     statusAtMs = clock.monotonicMs();
     if (status.isConnected) [connectedAtMs, problem] = [statusAtMs, ""];
-    grantsLease ||= status.lease !== undefined;
     for (const wait of status.waits) onWait(wait);
     // A program may give up, and send its span, before the write completes.
     if (status.waitingMs >= POLL_MS) onWait({ startTimeMs: clock.now() - status.waitingMs, timeMs: clock.now() });
@@ -114,9 +110,6 @@ export function watchRelay(options: RelayWatchOptions, signal: AbortSignal): Rel
     get isGone() {
       const { isHostSilent = false, connection, silentMs = 0 } = status?.lease ?? {};
       return isHostSilent || (connection === "closed" && silentMs >= COPY_LEASE_MS && problem !== "");
-    },
-    get grantsLease() {
-      return grantsLease;
     },
     get isConnected() {
       return status?.isConnected === true;

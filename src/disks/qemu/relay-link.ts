@@ -25,7 +25,7 @@ import type { ChildHandle } from "#process/spawn.ts";
 import type { VmFiles } from "./confined-qemu-img.ts";
 import { exists } from "./vm-disks.ts";
 import { connectToQemu } from "#runtime/qemu/monitor/qemu-socket.ts";
-import { CONTROL_SOCKET, QEMU_SOCKET, type RelayCommand, WITH_RENEWALS } from "./relay-protocol.ts";
+import { CONTROL_SOCKET, QEMU_SOCKET, type RelayCommand } from "./relay-protocol.ts";
 import type { RelayLink, RelayProcess, RelaySettings } from "../ports.ts";
 
 const disksSchema = z.array(z.object({ name: z.string(), sizeBytes: z.number() }));
@@ -55,8 +55,8 @@ const TIMEOUT_MS = 20_000;
 /** The unconfirmed writes of all disks must fit. */
 const MAXIMUM_LINE_BYTES = 2 ** 23;
 
-/** Opens the connection on which the relay renews the guest's lease. Undefined: the guardian has none. */
-type OpenRenewals = () => Promise<Socket | undefined>;
+/** Opens the connection on which the relay renews the guest's lease. */
+type OpenRenewals = () => Promise<Socket>;
 
 /** @param hypervisor the relay ends with this process. Undefined: it has ended already */
 export function createRelayProcess(
@@ -79,7 +79,7 @@ export function createRelayProcess(
       if (hypervisor === undefined) throw new BlixardError("HYPERVISOR_FAILED", "the guest has ended");
       const renewals = await openRenewals();
       // The relay has its own descriptor by then.
-      return startRelay(files, { hypervisor, renewals }, settings, clock).finally(() => renewals?.destroy());
+      return startRelay(files, { hypervisor, renewals }, settings, clock).finally(() => renewals.destroy());
     },
     readSettings,
     wasStarted: () => exists(join(root, RECORD)),
@@ -89,7 +89,7 @@ export function createRelayProcess(
 
 async function startRelay(
   { vmId, directory: { root, guest, activityLog }, host: { confinement } }: VmFiles,
-  { hypervisor, renewals }: { readonly hypervisor: ProcessIdentity; readonly renewals: Socket | undefined },
+  { hypervisor, renewals }: { readonly hypervisor: ProcessIdentity; readonly renewals: Socket },
   settings: RelaySettings,
   clock: Clock,
 ): Promise<RelayLink> {
@@ -103,14 +103,8 @@ async function startRelay(
   // It carries the guest's writes, so it keeps the node's priority.
   const rules = { isRelay: true, network: "host", reads: filesOfEntry(ENTRY), niceness: undefined } as const;
   const jailed = confinement.confine(vmId, process.execPath, rules);
-  const args = [
-    COMPILER_GUARD,
-    ENTRY,
-    root,
-    JSON.stringify(settings),
-    ...(renewals === undefined ? [] : [WITH_RENEWALS]),
-  ];
-  const inherited = [stat.fd, uptime.fd, log.fd, ...(renewals === undefined ? [] : [descriptorOf(renewals)])];
+  const args = [COMPILER_GUARD, ENTRY, root, JSON.stringify(settings)];
+  const inherited = [stat.fd, uptime.fd, log.fd, descriptorOf(renewals)];
   const start = (...listeners: readonly number[]): Promise<ChildHandle> =>
     startKeptProcess(
       join(root, RECORD),
@@ -169,8 +163,8 @@ async function openLink(root: string, clock: Clock): Promise<RelayLink> {
     lock: async (epoch, disk, range) => void (await ask({ kind: "lock", epoch, disk, range }, z.null())),
     unlock: () => ask({ kind: "unlock" }, rangesSchema),
     release: async () => void (await ask({ kind: "release" }, z.null())),
-    listUnconfirmed: async () => (await ask({ kind: "unconfirmed" }, z.nullable(diskRangesSchema))) ?? undefined,
-    inspectLog: async () => (await ask({ kind: "inspect_log" }, z.nullable(logStatusSchema))) ?? undefined,
+    listUnconfirmed: () => ask({ kind: "unconfirmed" }, diskRangesSchema),
+    inspectLog: () => ask({ kind: "inspect_log" }, logStatusSchema),
     ageLog: async () => void (await ask({ kind: "age_log" }, z.null())),
     trimLog: () => ask({ kind: "trim_log" }, z.boolean()),
     [Symbol.dispose]: () => void socket.destroy(),

@@ -1,6 +1,6 @@
 /**
- * Entry point of the relay of one guest: `relay-main.ts VM_DIRECTORY SETTINGS [--with-renewals]`. It prints one line when it is
- * ready, outlives the daemon, and ends with the guest's QEMU.
+ * Entry point of the relay of one guest: `relay-main.ts VM_DIRECTORY SETTINGS`. It prints one line when it is ready,
+ * outlives the daemon, and ends with the guest's QEMU.
  *
  *   QEMU ─► socket ─► relay ═══ TLS ═══► qemu-nbd on the other node ─► the copy
  *
@@ -13,11 +13,11 @@ import { systemCodeOf } from "#base/system-error.ts";
 import type { ByteRange } from "#nbd/nbd-client.ts";
 import { parseProcessStat } from "#process/identity.ts";
 import { createLineSplitter } from "#process/line-splitter.ts";
-import type { RelaySettings, Ticket } from "../ports.ts";
+import type { RelaySettings, ServerTicket } from "../ports.ts";
 import { createRelay } from "../protocol/relay.ts";
 import { PROBE_INTERVAL_MS } from "../rules/copy-lease.ts";
 import { connectLeaseServer, connectServer, type NbdWrite, serveLog, serveQemu } from "./relay-nbd.ts";
-import { DESCRIPTORS, LOG_EXPORT_SUFFIX, type RelayCommand, WITH_RENEWALS } from "./relay-protocol.ts";
+import { DESCRIPTORS, LOG_EXPORT_SUFFIX, type RelayCommand } from "./relay-protocol.ts";
 import { connectSecurely, NBD_GREETING, nbdOption, readExactly } from "./secure-nbd.ts";
 import { openLogStorage } from "./log-file.ts";
 
@@ -31,9 +31,9 @@ const MAXIMUM_CONNECTIONS = 48;
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 const KNOCK_TIMEOUT_MS = 2_000;
 
-const [, settingsText = "", option] = process.argv.slice(2);
-const renewals = option === WITH_RENEWALS ? new Socket({ fd: DESCRIPTORS.renewals, readable: false }) : undefined;
-renewals?.on("error", () => undefined);
+const [, settingsText = ""] = process.argv.slice(2);
+const renewals = new Socket({ fd: DESCRIPTORS.renewals, readable: false });
+renewals.on("error", () => undefined);
 const relay = createRelay<NbdWrite>({
   clock: { now: Date.now, monotonicMs: () => performance.now() },
   dial: async (ticket, epoch, { disk, sizeBytes }) => connectServer(disk, epoch, await dial(ticket, sizeBytes)),
@@ -43,7 +43,7 @@ const relay = createRelay<NbdWrite>({
     dial: async (ticket, listener) => connectLeaseServer(await dial(ticket), listener),
     knock,
     // A guardian that hangs must not fill the memory.
-    renew: (deadlineMs) => renewals?.writableNeedDrain === false && renewals.write(`${Math.floor(deadlineMs)}\n`),
+    renew: (deadlineMs) => !renewals.writableNeedDrain && renewals.write(`${Math.floor(deadlineMs)}\n`),
   },
 });
 
@@ -83,7 +83,7 @@ function optionReply(option: number, type: number, data = Buffer.alloc(0)): Buff
 }
 
 /** @param sizeBytes the server's disk must have this size */
-async function dial(ticket: Ticket, sizeBytes?: number): Promise<Socket> {
+async function dial(ticket: ServerTicket, sizeBytes?: number): Promise<Socket> {
   const server = await connectSecurely(ticket);
   try {
     server.setTimeout(HANDSHAKE_TIMEOUT_MS, () => server.destroy()).write(nbdOption(OPTION.exportName));
@@ -96,7 +96,7 @@ async function dial(ticket: Ticket, sizeBytes?: number): Promise<Socket> {
   }
 }
 
-function knock({ host, port }: Ticket, onAnswer: () => void): void {
+function knock({ host, port }: ServerTicket, onAnswer: () => void): void {
   const socket = connect({ host, port, timeout: KNOCK_TIMEOUT_MS });
   socket.once("timeout", () => socket.destroy());
   socket.once("connect", () => (socket.resetAndDestroy(), onAnswer()));

@@ -20,8 +20,6 @@ export type RelayCommand =
  * /proc/uptime, and a connection to the guardian. In a container, its own /proc may show another uptime.
  */
 export const DESCRIPTORS = { control: 3, qemu: 4, hypervisorStat: 5, uptime: 6, activityLog: 7, renewals: 8 };
-/** Without this argument, the guardian is of release 0.1.0, and there is no connection to it. */
-export const WITH_RENEWALS = "--with-renewals";
 
 /** The path is relative to QEMU's working directory. */
 export const QEMU_SOCKET = "copy.sock";

@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { connect as connectTcp, type Socket } from "node:net";
 import { connect as connectTls, type TLSSocket } from "node:tls";
 import { KEEP_ALIVE } from "#base/keep-alive.ts";
-import type { Ticket } from "../ports.ts";
+import type { ServerTicket } from "../ports.ts";
 
 export const KEY_IDENTITY = "blixard";
 /** The flags are "fixed newstyle" and "no zeroes". */
@@ -18,7 +18,7 @@ const ACK = 1;
 const TIMEOUT_MS = 10_000;
 
 /** The handshake of NBD continues with the next option. */
-export async function connectSecurely({ host, port, key }: Ticket): Promise<TLSSocket> {
+export async function connectSecurely({ host, port, key }: ServerTicket): Promise<TLSSocket> {
   const socket = connectTcp({ host, port, noDelay: true }).on("error", () => undefined);
   const timer = setTimeout(() => socket.destroy(new Error("there is no answer")), TIMEOUT_MS);
   try {

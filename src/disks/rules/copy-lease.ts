@@ -23,7 +23,7 @@ export const LEASE_UNUSED = "disk_copy_unused";
 
 /**
  * The copy's node may take over at once. Otherwise, the guest may have the lease of its own node, which must end first:
- * just after a move, for a job, and if either node follows the rule of release 0.1.0.
+ * just after a move, and for a job.
  */
 export function isLeased({ epoch, leasedEpoch }: VmDiskCopy): boolean {
   return leasedEpoch === epoch;

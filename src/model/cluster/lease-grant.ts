@@ -13,7 +13,7 @@ export interface LeaseGrant {
   readonly mustFence: boolean;
   /**
    * The API addresses of the servers whose guardians renew the leases of other guardians (`guest-lease.ts`). Absent:
-   * the cluster has one node, or a server of release 0.1.0.
+   * the cluster has one node, or no server has such an address.
    */
   readonly witnesses?: readonly string[] | undefined;
   /** `host:port` of all servers' APIs. The node can use any of them. */

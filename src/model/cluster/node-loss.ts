@@ -25,7 +25,7 @@ export interface LostVmVerdict {
   readonly message: string;
 }
 
-type LostNode = Pick<Node, "id" | "alive" | "fenced" | "guestLease" | "removed" | "verdict">;
+type LostNode = Pick<Node, "id" | "alive" | "guestLease" | "removed" | "verdict">;
 type PlacedVm = Pick<Vm, "intent" | "placement">;
 
 export function ruleOfVm(vm: PlacedVm): ReturnType<typeof guestRuleOf> {
@@ -36,15 +36,14 @@ export function ruleOfVm(vm: PlacedVm): ReturnType<typeof guestRuleOf> {
  * The guests that depend on the node's lease have ended, or are frozen. A frozen one thaws if its node returns first,
  * so only a change of its placement that requires the node to be away makes this final.
  */
-export function hasLeaseEnded({ alive, fenced, guestLease }: LostNode): boolean {
-  return !alive && (fenced || guestLease?.hasEnded === true);
+export function hasLeaseEnded({ alive, guestLease }: LostNode): boolean {
+  return !alive && (guestLease?.hasEnded === true || guestLease?.witnesses.length === 0);
 }
 
 /** The last report of a VM stays valid while only the daemon is silent, so that its guest keeps getting requests. */
 export function isLost(node: Node, vm: PlacedVm): boolean {
   if (node.verdict === "dead" || isGone(node)) return true;
   if (node.alive) return false;
-  if (node.fenced && ruleOfVm(vm) !== "one_copy") return true;
   return judgeLostVm(node, vm).mayMove || (isGivenUp(node) && isBeingDeleted(vm.intent));
 }
 

@@ -35,7 +35,7 @@ export interface MetricsEndpoint {
 
 /** The exclusive guests of a node run while its heartbeats are confirmed, or while all its witnesses answer. */
 export interface NodeGuestLease {
-  /** The API addresses of the servers whose guardians its own guardian asks. */
+  /** The API addresses of the servers whose guardians its own guardian asks. Empty: only heartbeats count. */
   readonly witnesses: readonly string[];
   /** A witness has found that both have ended. So these guests are frozen until the node registers again. */
   readonly hasEnded?: boolean | undefined;
@@ -77,9 +77,7 @@ export interface NodeRegistration {
   readonly publicAddress?: string | undefined;
   /** Undefined: it has no metrics page. */
   readonly metrics: MetricsEndpoint | undefined;
-  /** It follows the rule of release 0.1.0: guests whose VMs may start on other nodes end before its lease expires. */
-  readonly fenced: boolean;
-  /** It follows `guest-rule.ts`. `fenced` is then false, so that a leader of release 0.1.0 moves none of its VMs. */
+  /** Absent: its guests have no deadline, so its VMs start nowhere else until it is removed. */
   readonly guestLease?: NodeGuestLease | undefined;
   /** Peer address of the node's consensus member, existing or not. Undefined: the node cannot have one. */
   readonly peerUrl: string | undefined;
@@ -136,7 +134,6 @@ export function joiningNode(id: string): Node {
     server: false,
     apiAddress: undefined,
     metrics: undefined,
-    fenced: false,
     peerUrl: undefined,
     hostAddresses: [],
     addresses: [],
@@ -158,8 +155,8 @@ export function hasStopped({ location }: Pick<NodeRegistration, "location">): bo
 }
 
 /** The node stops its exclusive guests when it loses contact, so the cluster can start them elsewhere. */
-export function isFencing({ fenced, guestLease }: Pick<NodeRegistration, "fenced" | "guestLease">): boolean {
-  return fenced || guestLease !== undefined;
+export function isFencing({ guestLease }: Pick<NodeRegistration, "guestLease">): boolean {
+  return guestLease !== undefined;
 }
 
 /** An operator has declared that the machine will not return. */

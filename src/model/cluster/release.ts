@@ -3,6 +3,7 @@
  * by node. Lost nodes do not count. Pure.
  */
 import { BlixardError } from "#base/errors.ts";
+import { OLDEST_RELEASE } from "./rolling-upgrade.ts";
 
 /** A node with its release. */
 export interface ReleasedNode {
@@ -36,6 +37,17 @@ function parse(version: string): { readonly major: number; readonly minor: numbe
 
 /** @param others live nodes of the cluster. @throws BlixardError VERSION_UNSUPPORTED */
 export function checkRelease(node: ReleasedNode, others: readonly ReleasedNode[]): void {
+  // Between two releases, this program still has the version of the earlier one, whose neighbours are not its own.
+  const outdated = [node, ...others.filter(({ id }) => id !== node.id)].find(({ version }) =>
+    isEarlierRelease(version, OLDEST_RELEASE),
+  );
+  if (outdated !== undefined) {
+    throw new BlixardError(
+      "VERSION_UNSUPPORTED",
+      `node ${outdated.id} has version ${outdated.version}, and this release works only with ${OLDEST_RELEASE} or later`,
+      { hint: `Upgrade one release at a time: install ${OLDEST_RELEASE} on node ${outdated.id} first.` },
+    );
+  }
   const distant = others.find(({ id, version }) => id !== node.id && !canWorkTogether(version, node.version));
   if (distant === undefined) return;
   throw new BlixardError(

@@ -51,7 +51,7 @@ export function createClientList({ nodeId, tools }: HolderSettings): ClientList 
     applied = input;
   }
 
-  async function reset({ address, tcpPorts = [] }: WantedAddress): Promise<void> {
+  async function reset({ address, tcpPorts }: WantedAddress): Promise<void> {
     const text = await nft(`list set ${tableOf(nodeId)} inherited\n`);
     const knocks = [...text.matchAll(/([\d.]+) \. (\d+) \. ([\d.]+) \. (\d+)/g)].flatMap(
       ([, host = "", port, called, calledPort]) => {
@@ -75,9 +75,9 @@ function planTable({ nodeId, addresses, peers }: HolderSettings): string {
   const table = tableOf(nodeId);
   const ownAddress = peers.find(({ id }) => id === nodeId)?.address;
   const others = peers.filter(({ address }) => address !== ownAddress);
-  const used = others.length === 0 ? [] : addresses.filter(({ tcpPorts = [] }) => tcpPorts.length > 0);
+  const used = others.length === 0 ? [] : addresses.filter(({ tcpPorts }) => tcpPorts.length > 0);
   if (used.length === 0) return `add table ${table}\ndelete table ${table}\n`;
-  const arriving = used.flatMap(({ address, tcpPorts = [] }) => {
+  const arriving = used.flatMap(({ address, tcpPorts }) => {
     const successors = lineFor(address, others).slice(0, MAXIMUM_SUCCESSORS);
     const isOwn = `iif != lo ip daddr ${address} tcp dport { ${tcpPorts.join(", ")} }`;
     const isCopy = `iif != lo ip daddr ${disguiseOf(address)}`;
@@ -93,7 +93,7 @@ function planTable({ nodeId, addresses, peers }: HolderSettings): string {
       `${isOwn} ${IS_CONNECTED} update @own { ${CLIENT} ${REFRESH_RATE} } ${copy}`,
     ];
   });
-  const leaving = used.flatMap(({ address, tcpPorts = [] }) =>
+  const leaving = used.flatMap(({ address, tcpPorts }) =>
     tcpPorts.map(
       (port, index) =>
         `ip saddr ${address} tcp sport ${FIRST_KNOCK_PORT + index} tcp flags == syn tcp sport set ${port}`,

@@ -91,7 +91,7 @@ export class FloatingAddress {
     this.#wanted = wanted;
     this.#proven = this.#proven.intersection(new Set(wanted.carriers));
     return this.#presence.update({
-      tcpPorts: wanted.tcpPorts ?? [],
+      tcpPorts: wanted.tcpPorts,
       expectsSuccessor: !isHealthyNode(this.#holder.settings),
     });
   }

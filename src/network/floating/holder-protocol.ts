@@ -13,8 +13,8 @@ export interface WantedAddress {
   readonly address: string;
   /** The programs that listen at it. It has none if this node can open none of its ports. */
   readonly carriers: readonly Carrier[];
-  /** The ports at which the proxy listens. The settings of an earlier release lack them. */
-  readonly tcpPorts?: readonly number[];
+  /** The ports at which the proxy listens. */
+  readonly tcpPorts: readonly number[];
   /** The node gives way if these services have members, and its proxy reaches none of them. */
   readonly serviceIds: readonly string[];
 }

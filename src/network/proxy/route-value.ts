@@ -6,7 +6,7 @@
  *   to HTTPS       redirect|redirect|-|+|the value with TLS
  *   another answer BACKEND|BACKEND|0|NAME|0
  *
- * The processes of the previous release follow the same map, so the first two fields and the last three must stay.
+ * The processes of the previous release follow the same map, so every field must keep its position.
  */
 import { SAMPLING_SCALE } from "./plan-telemetry.ts";
 import type { ProxyEntrance, ProxyRedirect, ProxyRoute } from "./proxy-goal.ts";

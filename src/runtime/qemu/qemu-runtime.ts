@@ -204,7 +204,6 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
     }),
     setLease: async (lease) => parts().link.setLease(lease),
     endFencedGuests: async () => (await parts().link.client()).endFenced(),
-    freezesGuests: () => parts().link.freezesGuests(),
     readSilenceMs: async (nodeId, refuses) => (await parts().link.client()).readSilenceMs(nodeId, refuses),
     async stop() {
       if (started === undefined) return;

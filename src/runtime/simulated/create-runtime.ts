@@ -98,7 +98,6 @@ export function createRuntime(daemon: Daemon): Runtime {
       await daemon.callGuardian();
       for (const guest of host.guests.values()) if (mayStartElsewhere(guest.request.spec)) guest.end("fenced");
     },
-    freezesGuests: () => !host.guardian.isOld,
     readSilenceMs: (nodeId, refuses) => daemon.callGuardian().then(() => host.guardian.silenceMsOf(nodeId, refuses)),
     async stop() {
       for (const vmId of host.uses.keys()) endUse(host, vmId, "the end of the node");

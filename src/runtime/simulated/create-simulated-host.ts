@@ -88,9 +88,6 @@ export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHos
       for (const guest of host.guests.values()) guest.end("guardian_lost");
       replaceGuardian();
     },
-    get hasOldGuardian() {
-      return host.guardian.isOld;
-    },
     answerGuardian: (nodeId) => host.guardian.answer(nodeId),
     // The other parts of a backup are the files of its image.
     readPart: ({ kind, from }) => (kind === "disk" ? fileOfPart(host, from).data.content : EMPTY),

@@ -208,7 +208,6 @@ export class Guest implements SimulatedGuest {
   }
 
   followFreeze(freeze: GuestFreeze): void {
-    if (this.#host.guardian.isOld) return this.end("fenced");
     const events = eventsOfFreeze(this.freeze, freeze);
     this.freeze = freeze;
     for (const event of events) this.#observer?.report(event);

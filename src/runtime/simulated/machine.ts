@@ -148,8 +148,7 @@ export function createMachine(daemon: Daemon, guest: Guest): SimulatedMachine {
     },
     async setLease(lease) {
       await daemon.callGuardian();
-      if (!host.guardian.isOld) host.guardian.fence.setLease(instanceId, lease);
-      return !host.guardian.isOld;
+      host.guardian.fence.setLease(instanceId, lease);
     },
     thaw: (askedMs) => daemon.callGuardian().then(() => host.guardian.fence.thaw(instanceId, askedMs)),
     async pause() {

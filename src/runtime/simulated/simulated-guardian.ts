@@ -1,7 +1,6 @@
 /** The leases of a simulated host. Only the packets between guardians are simulated. */
 import type { Clock } from "#base/clock.ts";
 import { NOT_NEEDED } from "#base/waiting.ts";
-import { mayStartElsewhere } from "#disks/rules/disk-copy.ts";
 import { createFence, type Fence } from "#guardian/fence.ts";
 import { createWitnessRecord, type WitnessRecord } from "#guardian/witness-record.ts";
 import { firstLeaseOf, type NodeLease, WITNESS_INTERVAL_MS } from "#model/cluster/guest-lease.ts";
@@ -12,8 +11,6 @@ import type { SimulatedHostOptions } from "./simulated-host.ts";
 
 export interface SimulatedGuardian {
   readonly fence: Fence;
-  /** It is of release 0.1.0: it ends all guests that may start elsewhere, and neither asks nor answers. */
-  readonly isOld: boolean;
   firstLeaseOf(request: LaunchRequest): "none" | "node";
   setLease(lease: NodeLease): void;
   askWitnesses(): void;
@@ -26,7 +23,6 @@ export interface SimulatedGuardian {
 /** @param isWanted says whether a guest depends on the lease */
 export function startSimulatedGuardian(options: SimulatedHostOptions, isWanted: () => boolean): SimulatedGuardian {
   const { clock, readUptimeMs = () => clock.monotonicMs() } = options;
-  const isOld = options.hasOldGuardian?.() === true;
   const fence = createFence({ clock, readUptimeMs, pollMs: Infinity });
   let record: WitnessRecord | undefined;
   let lease: NodeLease | undefined;
@@ -42,13 +38,9 @@ export function startSimulatedGuardian(options: SimulatedHostOptions, isWanted: 
 
   return {
     fence,
-    isOld,
-    firstLeaseOf({ spec, owner }) {
-      if (isOld) return mayStartElsewhere(spec) ? "node" : "none";
-      return firstLeaseOf(guestRuleOf(spec, owner));
-    },
+    firstLeaseOf: ({ spec, owner }) => firstLeaseOf(guestRuleOf(spec, owner)),
     setLease(next) {
-      lease = isOld ? { ...next, witnesses: [], bind: undefined } : next;
+      lease = next;
       fence.setNodeLease(lease);
       if (lease.bind !== undefined) record ??= createWitnessRecord(readUptimeMs);
       if (lease.witnesses.length > 0 && asking === undefined && options.reach !== undefined)
@@ -56,7 +48,7 @@ export function startSimulatedGuardian(options: SimulatedHostOptions, isWanted: 
     },
     askWitnesses: askAll,
     answer: (nodeId) => record?.admit(nodeId) === true,
-    silenceMsOf: (nodeId, refuses) => (isOld ? Infinity : (record?.silenceMsOf(nodeId, refuses) ?? 0)),
+    silenceMsOf: (nodeId, refuses) => record?.silenceMsOf(nodeId, refuses) ?? 0,
     stop() {
       asking?.abort(NOT_NEEDED);
       fence.setNodeLease({ deadlineMs: undefined, witnesses: [] });

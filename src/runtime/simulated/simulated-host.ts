@@ -24,8 +24,6 @@ export interface SimulatedHostOptions {
   readonly clock: Clock;
   /** The clock of leases. Default: the monotonic clock. */
   readonly readUptimeMs?: () => number;
-  /** The host asks this when a guardian starts. Such a one is of release 0.1.0. */
-  readonly hasOldGuardian?: () => boolean;
   /** Default: nothing takes time. */
   readonly durationOf?: (work: SimulatedWork) => number;
   /** The host asks this at each chance for the fault. Default: nothing fails. */
@@ -163,8 +161,6 @@ export interface SimulatedHost {
   losePower(): void;
   /** The guardian ends with all guests. The disks lose nothing. */
   loseGuardian(): void;
-  /** Its present guardian is of release 0.1.0. */
-  readonly hasOldGuardian: boolean;
   /** The guardian of another host asks for its lease. Returns whether it gets an answer. */
   answerGuardian(nodeId: string): boolean;
   /** Reads this part as a backup does. @throws BlixardError BACKUP_INTERRUPTED if the reading has given way */

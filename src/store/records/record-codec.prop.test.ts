@@ -94,6 +94,7 @@ const limited: Readonly<Record<string, fc.Arbitrary<unknown>>> = {
   "FormerNetworkRecord.network": specMessage.map(({ network }) => network),
   "JudgementRecord.verdict": fc.constantFrom(...nodeVerdicts),
   "MigrationRecord.reason": fc.constantFrom(...vmMoveReasons),
+  "NodeRecord.fenced": fc.constant(false),
   "NodeLifeEventRecord.kind": fc.constantFrom(...nodeLifeEventKinds),
   "MemberEventRecord.kind": fc.constantFrom(...memberEventKinds),
   "PlacementRefusal.reason": fc.constantFrom(...placementRefusalReasons),

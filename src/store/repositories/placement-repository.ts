@@ -149,7 +149,7 @@ async function keepDeletedVolumes(store: KeyValueStore): Promise<void> {
  */
 async function distrustNodes(store: KeyValueStore): Promise<void> {
   for (const entry of (await store.range(kindPrefix("nodes"))).entries) {
-    const node = { ...nodeCodec.decode(entry).value, fenced: false, guestLease: undefined };
+    const node = { ...nodeCodec.decode(entry).value, guestLease: undefined };
     await store.transact({ compare: [], success: [putRecord(entry.key, nodeCodec, node)] });
   }
 }

@@ -251,7 +251,7 @@ describe("nodes", () => {
   });
 
   test("the heartbeats of a server do not keep it from registering again", async () => {
-    const registration = aRegistration({ server: true, fenced: true });
+    const registration = aRegistration({ server: true });
     const request = { registration, instanceId: "a", leaseTtlMs: 10_000 };
     const nodes = createNodeRepository(store);
     const { leaseId } = await nodes.register(request);
@@ -265,7 +265,7 @@ describe("nodes", () => {
   });
 
   test("a node whose registration was not confirmed counts as alive, because its guests may still run", async () => {
-    const register = { registration: aRegistration({ fenced: true }), instanceId: "a", leaseTtlMs: 10_000 };
+    const register = { registration: aRegistration(), instanceId: "a", leaseTtlMs: 10_000 };
     await createNodeRepository(store).register(register);
     const unavailable = new BlixardError("STORE_UNAVAILABLE", "the store does not answer");
     const interrupted = createNodeRepository({ ...store, revokeLease: () => Promise.reject(unavailable) });
@@ -314,7 +314,7 @@ describe("nodes", () => {
 
   test("a server is replaced after missing heartbeats, but not before other nodes have seen its first one", async () => {
     const nodes = createNodeRepository(store);
-    const server = { registration: aRegistration({ server: true, fenced: true }), instanceId: "a", leaseTtlMs: 10_000 };
+    const server = { registration: aRegistration({ server: true }), instanceId: "a", leaseTtlMs: 10_000 };
     const { leaseId } = await nodes.register(server);
     const seen = await memory.get(livenessKey("node-1"));
     const silent = { nodeId: "node-1", heartbeatRevision: seen?.modRevision ?? 0n, term: undefined };
@@ -328,7 +328,7 @@ describe("nodes", () => {
 
   test("a node that is not a server writes no heartbeats", async () => {
     const nodes = createNodeRepository(store);
-    const registration = aRegistration({ server: false, fenced: true });
+    const registration = aRegistration({ server: false });
     const { leaseId } = await nodes.register({ registration, instanceId: "a", leaseTtlMs: 10_000 });
     const { revision } = memory;
     await nodes.confirmHeartbeat("node-1", leaseId);

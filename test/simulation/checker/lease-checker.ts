@@ -40,7 +40,7 @@ export function checkLeases(cluster: SimulatedCluster): void {
   }
 
   function checkEnd(machine: SimulatedMachine, event: HostEvent & { readonly kind: "ended" }): void {
-    if (event.cause !== "fenced" || event.wasFrozen || machine.host.hasOldGuardian) return;
+    if (event.cause !== "fenced" || event.wasFrozen) return;
     if (cluster.view().node(machine.id)?.removed === false)
       history.violate(`guest ${event.vmId} on ${machine.id} was ended for its lease`, event.vmId, machine.id);
   }

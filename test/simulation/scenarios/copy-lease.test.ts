@@ -225,17 +225,4 @@ describe("a takeover", () => {
     assert.ok(isLeased(copyOf(scene) ?? assert.fail()));
     assert.equal(guestOn(second).freeze, undefined);
   });
-
-  scenario(
-    "waits for the lease of a node that follows the rule of 0.1.0",
-    { hasOldGuardian: () => true },
-    async (scene) => {
-      const { first, second } = await scene.createCopiedVm();
-      const timeOf = watchEvents(scene);
-      cutOff(scene, first);
-      await scene.pass(MINUTE_MS);
-      assert.ok(timeOf(first, "ended") < timeOf(second, "disks_opened"));
-      await scene.expectVm("db", { nodeId: second.id, state: "running" });
-    },
-  );
 });

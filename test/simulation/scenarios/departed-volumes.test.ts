@@ -6,8 +6,6 @@ import { deleteOlderDisks, listItems, listOlderDisks, restoreOlderDisks, revertV
 import { contentsOn, type Scene, scenario } from "./scene.ts";
 
 const FAILOVER_MS = 90_000;
-/** Only under the rule of release 0.1.0 does a VM without a copy go back before its silent node is removed. */
-const OLD_RULE = { hasOldGuardian: () => true };
 
 const createVolume = (scene: Scene) =>
   scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
@@ -72,7 +70,7 @@ scenario("a node that finishes a detach after its VM has failed over keeps no fi
 
 scenario(
   "a node that gets an assignment late makes no file of a volume that was detached meanwhile",
-  { nodes: 4, servers: 1, ...OLD_RULE },
+  { nodes: 4, servers: 1 },
   async (scene) => {
     const server = scene.machine("node-1");
     await scene.nodes.cordonNode({ node: server.id });
@@ -100,9 +98,13 @@ scenario(
     second.pauseDaemon(2 * FAILOVER_MS);
     first.start();
     await scene.pass(FAILOVER_MS);
+    await scene.nodes.removeNode({ node: second.id, force: true });
     await restoreOlderDisks(scene, "db");
     await scene.pass(2 * FAILOVER_MS);
-    assert.deepEqual(await listItems(scene, "found"), []);
+    assert.deepEqual(
+      (await listItems(scene, "found")).filter(({ kind }) => kind === "volume"),
+      [],
+    );
     assert.equal((await scene.volumes.getVolume({ name: "data" })).status?.state, "detached");
   },
 );
@@ -208,37 +210,34 @@ scenario(
   },
 );
 
-for (const fate of ["lost", "removed"]) {
-  scenario(
-    `the files of a volume are equal if its VM went back during the detach, and its ${fate} node returns`,
-    { nodes: 2, ...(fate !== "removed" && OLD_RULE) },
-    async (scene) => {
-      await createVolume(scene);
-      const { first, second } = await scene.createCopiedVm({ volumes: ["data"] });
-      const files = () =>
-        scene.machines.flatMap(({ host }) => host.storedDisks()).filter(({ path }) => path.startsWith("volumes/"));
-      second.powerOff();
-      await scene.pass(FAILOVER_MS);
-      await scene.vms.updateVm({ vm: "db", removedVolumes: ["data"] });
-      await scene.until("its file", () => files().length > 0, { stepMs: 1 });
-      // A VM goes back only if the store does not know of the file, or if its node is removed.
-      if (fate === "removed") await scene.pass();
-      first.powerOff();
-      await scene.pass();
-      second.start();
-      await scene.pass(FAILOVER_MS);
-      if (fate === "removed") await scene.settle(scene.nodes.removeNode({ node: first.id, force: true }));
-      await restoreOlderDisks(scene, "db");
-      const restored = second.host.storedDisks().find(({ path }) => path.startsWith("volumes/"))?.content;
-      first.start();
-      await scene.pass(FAILOVER_MS);
-      assert.deepEqual(
-        files().map(({ content }) => content),
-        [restored, restored],
-      );
-    },
-  );
-}
+scenario(
+  "the files of a volume are equal if its VM went back during the detach, and its removed node returns",
+  { nodes: 2 },
+  async (scene) => {
+    await createVolume(scene);
+    const { first, second } = await scene.createCopiedVm({ volumes: ["data"] });
+    const files = () =>
+      scene.machines.flatMap(({ host }) => host.storedDisks()).filter(({ path }) => path.startsWith("volumes/"));
+    second.powerOff();
+    await scene.pass(FAILOVER_MS);
+    await scene.vms.updateVm({ vm: "db", removedVolumes: ["data"] });
+    await scene.until("its file", () => files().length > 0, { stepMs: 1 });
+    await scene.pass();
+    first.powerOff();
+    await scene.pass();
+    second.start();
+    await scene.pass(FAILOVER_MS);
+    await scene.settle(scene.nodes.removeNode({ node: first.id, force: true }));
+    await restoreOlderDisks(scene, "db");
+    const restored = second.host.storedDisks().find(({ path }) => path.startsWith("volumes/"))?.content;
+    first.start();
+    await scene.pass(FAILOVER_MS);
+    assert.deepEqual(
+      files().map(({ content }) => content),
+      [restored, restored],
+    );
+  },
+);
 
 scenario("a volume keeps its last file if its VM goes back before that is reported", { nodes: 2 }, async (scene) => {
   await createVolume(scene);
@@ -361,36 +360,3 @@ scenario("a VM starts without a damaged volume that it gives up, whose data its 
   await scene.createVm("next", { volumes: ["data"] });
   assert.equal(scene.foundOn("data"), written);
 });
-
-for (const hasFile of [false, true]) {
-  const file = hasFile ? "has made" : "has never made";
-  scenario(`the trash waits for a silent node to say that it ${file} a volume's file`, OLD_RULE, async (scene) => {
-    await createVolume(scene);
-    const { first, second } = await scene.createCopiedVm({ volumes: ["data"] });
-    await scene.nodes.cordonNode({ node: scene.otherThan(first, second).id });
-    const listed = async () =>
-      (await listItems(scene, "older")).flatMap(({ kind, nodeIds }) => (kind === "volume" ? nodeIds : []));
-    second.powerOff();
-    await scene.pass(FAILOVER_MS);
-    if (!hasFile) scene.quirks.beforeRelease = Promise.withResolvers<void>().promise;
-    await scene.vms.updateVm({ vm: "db", removedVolumes: ["data"] });
-    const hasMade = () => first.host.storedDisks().some(({ path }) => path.startsWith("volumes/"));
-    await (hasFile ? scene.until("its file", hasMade, { stepMs: 1 }) : scene.pass());
-    first.powerOff();
-    delete scene.quirks.beforeRelease;
-    second.start();
-    await scene.pass(FAILOVER_MS);
-    await restoreOlderDisks(scene, "db");
-    assert.deepEqual(await listed(), []);
-
-    second.destroy();
-    scene.data.acceptDamage();
-    await scene.pass(FAILOVER_MS);
-    await scene.settle(scene.nodes.removeNode({ node: second.id, force: true }));
-    const { status } = await scene.volumes.getVolume({ name: "data" });
-    assert.match(status?.message ?? "", new RegExp(`${first.id} may have a file of it`));
-    first.start();
-    await scene.pass(FAILOVER_MS);
-    assert.deepEqual(await listed(), hasFile ? [first.id] : []);
-  });
-}

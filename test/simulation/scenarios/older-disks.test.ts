@@ -18,8 +18,6 @@ import { contentsOn, type Scene, scenario, WITH_DISK } from "./scene.ts";
 
 const TWO = { nodes: 2 };
 
-/** Their guardians end every guest with two copies, so a user can go back without removing the lost node. */
-const TWO_OLD = { ...TWO, hasOldGuardian: () => true };
 const remove = (scene: Scene, { id }: SimulatedMachine) =>
   scene.settle(scene.nodes.removeNode({ node: id, force: true }));
 const nodesWithOlderDisks = async (scene: Scene) => (await listOlderDisks(scene, "db")).map(({ nodeId }) => nodeId);
@@ -111,24 +109,22 @@ describe("the last good disks", () => {
 
   scenario(
     "can be restored by a user, and the newer ones then stay until there is a complete copy",
-    TWO_OLD,
+    TWO,
     async (scene) => {
       const { first, second, older, newer } = await loseBoth(scene);
+      await remove(scene, second);
       await restoreOlderDisks(scene, "db");
       await scene.expectVm("db", { state: "running", nodeId: first.id });
       assert.equal(scene.foundOn("own"), older);
-      await scene.nodes.cordonNode({ node: second.id });
       second.start();
-      await scene.pass(30_000);
-      assert.deepEqual(contentsOn(second), [newer]);
-      assert.deepEqual(await nodesWithOlderDisks(scene), [second.id]);
-      await assert.rejects(restoreOlderDisks(scene, "db"), /it is running on/);
-      await scene.nodes.uncordonNode({ node: second.id });
+      await untilCopying(scene);
+      await scene.pass(200);
+      assert.ok(contentsOn(second).includes(newer), "the new copy is made beside them");
       await assertWhole(scene, first);
     },
   );
 
-  scenario("are restored, not the empty copy that was begun beside them", TWO_OLD, async (scene) => {
+  scenario("are restored, not the empty copy that was begun beside them", TWO, async (scene) => {
     const { first, second } = await scene.createCopiedVm();
     const older = powerOff(first);
     await scene.pass(40_000);
@@ -136,10 +132,9 @@ describe("the last good disks", () => {
     await scene.until("the new copy", () => contentsOn(first).length === 2);
     second.powerOff();
     await scene.pass(40_000);
+    await remove(scene, second);
     await restoreOlderDisks(scene, "db");
     assert.equal(scene.foundOn("own"), older);
-    second.start();
-    await assertWhole(scene, first);
   });
 
   scenario("are those of the copy if the VM's own disk is missing, and the hints lead to them", TWO, async (scene) => {
@@ -366,7 +361,7 @@ describe("disks that a restored store does not know", () => {
 
   scenario(
     "are not restored while the guest may still run on a node that the recovered store has not heard from",
-    TWO_OLD,
+    TWO,
     async (scene) => {
       const { first, second } = await scene.createCopiedVm();
       const restoreStore = await saveStore(scene);

@@ -41,7 +41,7 @@ import { type Hypervisor, withHardware } from "./hardware.ts";
 
 interface SceneOptions extends Pick<
   ClusterOptions,
-  "servers" | "hasOldGuardian" | "scheduler" | "store" | "reportsBrokenWatches"
+  "servers" | "scheduler" | "store" | "reportsBrokenWatches"
 > {
   /** Default: 3. */
   readonly nodes?: number;

@@ -225,30 +225,6 @@ scenario("the frozen run of a job never thaws beside the next one", async (scene
 });
 
 scenario(
-  "a guardian of release 0.1.0 ends its guests, and the cluster starts them elsewhere",
-  { hasOldGuardian: (nodeId) => nodeId === "node-3" },
-  async (scene) => {
-    const { home } = await createLock(scene, "node-3");
-    const rules = scene.cluster
-      .view()
-      .nodes()
-      .map(({ id, fenced, guestLease }) => [id, fenced, guestLease !== undefined]);
-    assert.deepEqual(
-      rules.toSorted(([left], [right]) => String(left).localeCompare(String(right))),
-      [
-        ["node-1", false, true],
-        ["node-2", false, true],
-        ["node-3", true, false],
-      ],
-    );
-    cutOff(scene, home);
-    await scene.pass(30_000);
-    assert.deepEqual(guestsOf(home), []);
-    await scene.expectVm("lock", { state: "running" });
-  },
-);
-
-scenario(
   "a recovered store takes no guest from a node that has not registered again",
   { servers: 1 },
   async (scene) => {

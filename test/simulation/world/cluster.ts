@@ -62,8 +62,6 @@ export interface ClusterOptions extends Pick<Surroundings, "reportsBrokenWatches
   /** Each node has this much. */
   readonly capacity?: NodeResources;
   readonly hosts?: Pick<SimulatedHostOptions, "durationOf" | "isSilent" | "refusesMemory">;
-  /** Says whether the guardian that starts on this node is of release 0.1.0. */
-  readonly hasOldGuardian?: (nodeId: string) => boolean;
   readonly wrapRuntime?: (runtime: Runtime, nodeId: string) => Runtime;
   readonly onLine?: ((line: string) => void) | undefined;
 }
@@ -190,7 +188,6 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
         durationOf: (work) => random.between(1, LONGEST_MS[work]),
         happens: (fault) => random.chance(hostFaults[fault] ?? 0),
         reach: (nodeId) => (network.isLinked(id, nodeId) ? machines[ids.indexOf(nodeId)]?.host : undefined),
-        hasOldGuardian: () => options.hasOldGuardian?.(id) === true,
         onEvent(event) {
           for (const observer of observers) observer.onHostEvent?.(machine, event);
         },

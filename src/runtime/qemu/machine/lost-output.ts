@@ -16,7 +16,7 @@ const INTERVAL_MS = 5_000;
 export function countLostOutput({ client, clock, telemetry }: LostOutputOptions): Repetition {
   const dropped = telemetry.metrics.bind(nodeVmLogDropped, { "error.type": "not_written" });
   return telemetry.tasks.repeat({ name: "vm_log", clock, backoff: INTERVAL_MS }, async () => {
-    // The link reports a guardian that is away, and one of an earlier release does not count.
+    // The link reports a guardian that is away.
     dropped.add(
       await client()
         .then((guardian) => guardian.takeLostBytes())

@@ -21,8 +21,6 @@ export interface GuardianLink {
   client(): Promise<GuardianClient>;
   /** Works like `Runtime.setLease`, also for later guardians. */
   setLease(lease: NodeLease): Promise<readonly string[]>;
-  /** Describes the last guardian that was reached. */
-  freezesGuests(): boolean;
   /** Disconnects. A guardian without guests is asked to exit. */
   stop(): Promise<void>;
 }
@@ -48,7 +46,6 @@ export function createGuardianLink(options: GuardianLinkOptions): GuardianLink {
   let current: GuardianClient | undefined;
   let reconnecting: Promise<void> = Promise.resolve();
   let lease: NodeLease | undefined;
-  let freezesGuests = false;
 
   async function connect(): Promise<EnsuredGuardian> {
     const ensured = await options.ensure(options.onExited);
@@ -58,7 +55,6 @@ export function createGuardianLink(options: GuardianLinkOptions): GuardianLink {
     }
     // The lease is set before anyone can start a guest.
     if (lease !== undefined) await ensured.client.setNodeLease(lease);
-    freezesGuests = ensured.client.hello.freezesGuests === true;
     current = ensured.client;
     connected.set(1);
     reconnecting = telemetry.tasks.run({ name: "guardian", signal: stopped.signal }, () =>
@@ -119,7 +115,6 @@ export function createGuardianLink(options: GuardianLinkOptions): GuardianLink {
       lease = next;
       return (current ?? (await waitForClient())).setNodeLease(next);
     },
-    freezesGuests: () => freezesGuests,
     async stop() {
       stopped.abort();
       const client = current;
