@@ -30,7 +30,10 @@ async function startGuardian(context: TestContext, features: object): Promise<Gu
 }
 
 /** @param mainPid what `systemctl` says of the guardian's unit */
-function runPreinst(context: TestContext, mainPid: number): { readonly status: number | null; readonly stderr: string } {
+function runPreinst(
+  context: TestContext,
+  mainPid: number,
+): { readonly status: number | null; readonly stderr: string } {
   const folder = createFolder(context);
   writeFileSync(join(folder, "systemctl"), `#!/bin/sh\necho ${mainPid}\n`, { mode: 0o755 });
   const env = { PATH: `${folder}:/usr/bin:/bin` };

@@ -69,7 +69,7 @@ describe(
             getVolume: (request, context) =>
               volumeReads++ === 0 ? { status: { vm: "web" } } : freeze(request, context),
           },
-          apply: { listApplies: () => ({}), apply: async () => begun, undoApply: () => begun, getApply: freeze },
+          apply: { apply: async () => begun, undoApply: () => begun, getApply: freeze },
         });
         const file = join(node.directory, "web.toml");
         await writeFile(file, '[[vm]]\nname = "web"\nimage = "demo"\n');
@@ -89,18 +89,6 @@ describe(
     }
   },
 );
-
-test("apply and prune send nothing to a node of release 0.1.0, which would not wait", async () => {
-  await using node = await FakeNode.start({ apply: { apply: async () => ({ plan: {} }) } });
-  const file = join(node.directory, "web.toml");
-  await writeFile(file, '[[vm]]\nname = "web"\nimage = "demo"\n');
-  for (const command of ["apply", "prune"]) {
-    const { exitCode, io } = await runOn(node, [command, "--file", file]);
-    assert.match(io.errors, /runs release 0\.1\.0.*Nothing was changed/s);
-    assert.notEqual(exitCode, 0);
-  }
-  assert.ok(!node.calls.some(({ method }) => method.endsWith("/Apply")));
-});
 
 test("a stream ends with 3 if its node is frozen, and goes on if it is only quiet", async () => {
   let checks = 0;

@@ -188,7 +188,7 @@ export interface HelloReply {
   readonly groups: GroupSupport;
   /** The guardian's sandbox lets guests use /dev/vhost-net. */
   readonly opensVhostNet: boolean;
-  /** Only `hasFeature` in `rolling-upgrade.ts` reads it. */
+  /** Only `rolling-upgrade.ts` reads it. */
   readonly featureLevel?: number | undefined;
   /** Absent: it is of release 0.1.0, which has the same `protocol`. */
   readonly freezesGuests?: boolean;

@@ -9,7 +9,6 @@ import {
 } from "#model/image/image.ts";
 import { MAXIMUM_LAYER_FILES } from "#model/image/layer-files.ts";
 import { describe, hasControlCharacter, invalid, parseImageName } from "#model/names.ts";
-import { BlixardError } from "#base/errors.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { projectOrDefault } from "#model/project.ts";
 
@@ -24,8 +23,6 @@ export interface ImageHeaderInput {
   readonly operationId: string;
   /** The project's quota leaves this many bytes. No step of the import stores more. Default: no limit. */
   readonly roomBytes?: number | undefined;
-  /** A node of the cluster cannot use layer files. */
-  readonly needsWholeDisk?: boolean | undefined;
 }
 
 export interface ImageFileInput {
@@ -43,7 +40,6 @@ export interface ImageFileInput {
 export interface ImageHeader extends Pick<ImageManifest, "project" | "name" | "commandLine" | "guestAgent"> {
   /** The files are in the order of the transferred bytes. Each role but `layers` occurs at most once. */
   readonly files: readonly AnnouncedFile[];
-  readonly needsWholeDisk?: boolean | undefined;
   readonly operationId: string;
   readonly roomBytes?: number | undefined;
 }
@@ -90,8 +86,7 @@ export function parseImageHeader(input: ImageHeaderInput): ImageHeader {
   const name = parseImportName(input);
   const files = (input.files ?? []).slice(0, ROLES.length + MAXIMUM_LAYER_FILES).map(parseFile);
   if (name !== FILE_ARCHIVES) requireBootable(files);
-  else if (input.needsWholeDisk === true) throw needsUpgrade("mounted files of this size");
-  requireUsableLayers(files, input.needsWholeDisk ?? false);
+  requireUsableLayers(files);
   return {
     project: projectOrDefault(input.project),
     name,
@@ -100,7 +95,6 @@ export function parseImageHeader(input: ImageHeaderInput): ImageHeader {
     guestAgent: input.guestAgent ?? false,
     operationId: input.operationId,
     ...(input.roomBytes !== undefined && { roomBytes: input.roomBytes }),
-    ...(input.needsWholeDisk === true && { needsWholeDisk: true }),
   };
 }
 
@@ -155,7 +149,7 @@ function parseSum(algorithm: ExpectedSum["algorithm"], input: ImageFileInput, fi
   );
 }
 
-function requireUsableLayers(files: readonly AnnouncedFile[], needsWholeDisk: boolean): void {
+function requireUsableLayers(files: readonly AnnouncedFile[]): void {
   const count = files.filter(({ role }) => role === "layers").length;
   if (count === 0) return;
   if (count > MAXIMUM_LAYER_FILES || files.at(-1)?.role !== "disk") {
@@ -165,13 +159,6 @@ function requireUsableLayers(files: readonly AnnouncedFile[], needsWholeDisk: bo
       `Give at most ${MAXIMUM_LAYER_FILES}, and then their disk.`,
     );
   }
-  if (needsWholeDisk) throw needsUpgrade("the layer files of the image");
-}
-
-function needsUpgrade(what: string): BlixardError {
-  return new BlixardError("VERSION_UNSUPPORTED", `Blixard 0.1.0 cannot use ${what}`, {
-    hint: "Upgrade or remove the nodes with that version first. `blixard node list` shows them.",
-  });
 }
 
 function requireBootable(files: readonly AnnouncedFile[]): void {

@@ -50,7 +50,7 @@ export interface Importer extends ImageFolder {
 type Bytes = AsyncIterable<Uint8Array>;
 
 export async function importImage(importer: Importer, input: ImageHeaderInput, data: Bytes, signal: AbortSignal) {
-  const { roomBytes = Infinity, needsWholeDisk = false, ...header } = parseImageHeader(input);
+  const { roomBytes = Infinity, ...header } = parseImageHeader(input);
   await makeFolders(importer);
   const onDroppedAttributes = (count: number): void =>
     importer.telemetry.logger.warn(
@@ -66,7 +66,7 @@ export async function importImage(importer: Importer, input: ImageHeaderInput, d
       commandLine = withTraits(commandLine, config);
       volumes = listedVolumesOf(config);
     };
-    const reception = { ...importer, hold, roomBytes, needsWholeDisk, signal, onDroppedAttributes, onContainerConfig };
+    const reception = { ...importer, hold, roomBytes, signal, onDroppedAttributes, onContainerConfig };
     const files = await receiveFiles(reception, header.files, data);
     return describe(importer, { ...header, files, commandLine, ...(volumes && { volumes }) });
   });

@@ -31,7 +31,6 @@ interface Reception extends ImageFolder, Pick<ConvertOptions, "onDroppedAttribut
   readonly hold: Hold;
   /** See `ImageHeaderInput`. */
   readonly roomBytes: number;
-  readonly needsWholeDisk?: boolean;
   readonly signal: AbortSignal;
 }
 
@@ -52,7 +51,7 @@ export async function receiveFiles(
     };
     for (const file of announced) {
       if (file.stored === undefined) {
-        const layerFiles = reception.needsWholeDisk === true ? undefined : collectLayerFiles(withRoom, received);
+        const layerFiles = collectLayerFiles(withRoom, received);
         const stored = await receiveFile(withRoom, file, reader, layerFiles);
         received.push({ ...stored, ...(await inspectStored(reception, file, stored, startsAlone)) });
       } else {
@@ -105,7 +104,7 @@ async function receiveFile(
   withRoom: () => Reception,
   announced: AnnouncedFile,
   reader: ByteReader,
-  layerFiles: LayerFiles | undefined,
+  layerFiles: LayerFiles,
 ): Promise<StoredFile> {
   const reception = withRoom();
   const { roomBytes, signal } = reception;

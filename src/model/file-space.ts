@@ -11,7 +11,7 @@ export type DiskSpace = FileSpace & { readonly freeBytes: number };
 /** The alerts BlixardVmFileSystemFilling and BlixardNodeDiskFilling have the same limit. */
 const NEARLY_FULL_PERCENT = 90;
 
-/** A node of version 0.1 does not report the free bytes. */
+/** The field is optional in the API. */
 export function freeBytesOf({ freeBytes, sizeBytes, usedBytes }: FileSpace): number {
   return freeBytes ?? sizeBytes - usedBytes;
 }

@@ -27,11 +27,8 @@ export function createNodeConnections(
     needsServer,
     judge(certificate) {
       const holder = identify(certificate);
-      const pending = () => holder.pendingCheck?.(needsServer);
-      // A server of release 0.1.0 keeps the certificate that it got as an agent, so this asks whether it has become one.
-      pending()?.catch(() => undefined);
       return {
-        pending,
+        pending: () => holder.pendingCheck?.(needsServer),
         isAccepted() {
           const principal = unlessThrown(() => holder.principal());
           return principal?.kind === "node" && (!needsServer || principal.isServer === true);

@@ -8,7 +8,7 @@ import { GuestService, type WriteFilesRequest } from "#gen/api/blixard/v1/guest_
 import { checkMessages, digestOf, signMessages } from "./stream-proof.ts";
 
 const { privateKey, publicKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
-const { exec, writeFiles } = GuestService.method;
+const { exec, readFiles, writeFiles } = GuestService.method;
 
 /** Each message is encoded before the next one is read, as by a transport. */
 async function send(method: DescMethod, messages: AsyncGenerator<Message>): Promise<Message[]> {
@@ -46,9 +46,18 @@ test("the input of a command does not end because an agent ends the stream", asy
   assert.equal((await received).length, 2);
 });
 
-test("a stream of release 0.1.0 has only the signature of its first message", async ({ signal }) => {
-  const messages = Array.from({ length: 2 }, () =>
-    create(writeFiles.input, { message: { case: "endOfFile", value: true } }),
-  );
-  assert.deepEqual(await receive(writeFiles, messages, signal), messages);
+test("a stream of which only the first message is signed is refused", async ({ signal }) => {
+  const piece = create(writeFiles.input, { message: { case: "endOfFile", value: true } });
+  const start = create(exec.input, { message: { case: "start", value: { vm: "web" } } });
+  await assert.rejects(receive(writeFiles, [piece, piece], signal), /not signed/);
+  await assert.rejects(receive(writeFiles, [piece], signal), /not signed/);
+  await assert.rejects(receive(exec, [start], signal), /not signed/);
+});
+
+test("a request without a field for proofs has one message, which the signature of the call covers", async ({
+  signal,
+}) => {
+  const request = create(readFiles.input, { vm: "web" });
+  assert.deepEqual(await receive(readFiles, [request], signal), [request]);
+  await assert.rejects(receive(readFiles, [request, request], signal), /not signed/);
 });

@@ -4,8 +4,7 @@
  *   the first   <is last> <nonce>       The signature of the call covers it, so an agent cannot remove it.
  *   the others  <is last> <signature>   It covers the digest of the first message, the position, the flag and the message.
  *
- * The field has the highest number, so nodes of release 0.1.0, which do not know it, encode the same bytes. The client for
- * programs uses this too, so it runs on Node.js 20.
+ * A request without that field has only one message. The client for programs uses this too, so it runs on Node.js 20.
  */
 import { hash, type KeyObject, randomBytes, sign, verify } from "node:crypto";
 import { once } from "node:events";
@@ -20,6 +19,10 @@ export function digestOf(schema: DescMessage, message: Message): string {
   return hash("sha256", toBinary(schema, message), "base64url");
 }
 
+function hasProofs({ input }: DescMethod): boolean {
+  return input.field["proof"] !== undefined;
+}
+
 /** An upload must arrive whole. In a conversation, the next message may depend on the answer, so none is the last. */
 function hasLastMessage({ methodKind }: DescMethod): boolean {
   return methodKind === "client_streaming";
@@ -31,7 +34,7 @@ export function signMessages(
   method: DescMethod,
   key: KeyObject,
 ): AsyncIterator<Message> {
-  if (method.input.field["proof"] === undefined) return messages;
+  if (!hasProofs(method)) return messages;
   let ahead: IteratorResult<Message> | undefined;
   let firstDigest: string | undefined;
   let position = 0;
@@ -60,7 +63,7 @@ export function signMessages(
 }
 
 /**
- * Passes on the messages that the user has signed. Clients of release 0.1.0 sign only the first one.
+ * Passes on the messages that the user has signed.
  * @param ended is aborted when the call has ended
  * @throws the result of `refuse`, also if an upload ends early
  */
@@ -72,22 +75,21 @@ export async function* checkMessages(
   ended: AbortSignal,
 ): AsyncGenerator<Message> {
   let position = 0;
-  let areAllSigned = false;
   let isLast = false;
   for await (const message of messages) {
     const { proof = NO_PROOF } = message;
     isLast = proof[0] === 1;
     if (position === 0) {
-      if (digestOf(method.input, message) !== firstDigest) throw refuse();
-      areAllSigned = proof.length > 0;
-    } else if (areAllSigned) {
+      const lacksProof = hasProofs(method) && proof.length === 0;
+      if (lacksProof || digestOf(method.input, message) !== firstDigest) throw refuse();
+    } else {
       const text = signedText(firstDigest, position, isLast, method, message);
       if (!verify("sha256", text, publicKey, proof.subarray(1))) throw refuse();
     }
     position++;
     yield message;
   }
-  if (!areAllSigned || isLast) return;
+  if (position === 0 || !hasProofs(method) || isLast) return;
   if (hasLastMessage(method)) throw refuse();
   // A command would take an end that nobody has signed for the end of its input.
   if (!ended.aborted) await once(ended, "abort");

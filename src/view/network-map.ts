@@ -131,7 +131,7 @@ function kindOf(id: string): MapEnd["kind"] {
   return id === GATEWAY || /[.:]/.test(id) ? "address" : "vm";
 }
 
-/** Nodes of version 0.1 do not say whether a target is a service, and no node says it of a source. */
+/** A flow does not say whether its source is a service, so the name decides that. */
 function endsOf({ source, target, targetIsService }: Flow, { vms, services }: MapSubjects) {
   const idOf = (name: string, isService = services.has(name) && !vms.includes(name)): string =>
     isService ? SERVICE_PREFIX + name : name;

@@ -234,7 +234,7 @@ function appliedTexts(vm: Vm, spec: VmSpec): Partial<Record<VmFieldName, string>
 }
 
 function lifetimeText({ createTime, expireTime }: Vm, { lifetimeMs, protect }: VmSpec): string {
-  // Nobody measures the lifetime of a protected VM, and a server of 0.1.0 does not say when one ends.
+  // Nobody measures the lifetime of a protected VM, so it has no `expireTime`.
   const end = secondText(expireTime ?? timestampFromMs((timestampMs(createTime) ?? 0) + lifetimeMs));
   const then =
     protect === true ? `it ends at ${end}, but the VM is kept while it is protected` : `it is deleted at ${end}`;

@@ -19,6 +19,7 @@ import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import type { MetricsEndpoint, NodeRegistration, NodeResources } from "#model/cluster/node.ts";
 import type { OwnPorts } from "#model/cluster/own-ports.ts";
 import type { Processor } from "#model/cluster/processor.ts";
+import { forOlderPeers } from "#model/cluster/rolling-upgrade.ts";
 import type { RouteListener, TunnelEndpoint } from "#model/network/network.ts";
 import { ifKnown, omitEmpty, oneOf, orElse, orFail, orUndefined, required, unchanged } from "./field-rules.ts";
 import { type Mapping, mapModel } from "./mapping.ts";
@@ -46,7 +47,15 @@ const metricsMapping = mapModel<MetricsEndpoint>().to(MetricsEndpointSchema, {
   scheme: orFail(oneOf(["http", "https"]), "scheme"),
 });
 
-const nodeRecordMapping = mapModel<NodeRegistration & { readonly fenced: boolean }>().to(NodeRecordSchema, {
+/** The model does not have these fields. If they were unknown, a node's next registration would inherit their values. */
+type RetiredFields = Readonly<Pick<NodeRecord, "fenced" | "marksCertificates" | "judgesSilence" | "knowsImageLayers">>;
+
+const RETIRED_FIELDS: RetiredFields = {
+  fenced: false,
+  ...forOlderPeers("featureLevels", { marksCertificates: true, judgesSilence: true, knowsImageLayers: true }),
+};
+
+const nodeRecordMapping = mapModel<NodeRegistration & RetiredFields>().to(NodeRecordSchema, {
   capacity: required(resourcesMapping),
   driver: orElse(driverCodec, "qemu"),
   accelerator: orElse(acceleratorCodec, "none"),
@@ -66,9 +75,15 @@ const nodeRecordMapping = mapModel<NodeRegistration & { readonly fenced: boolean
 /** Release 0.1.0 has stored a lease without witnesses as `fenced`. */
 export const registrationMapping: Mapping<NodeRegistration, NodeRecord> = {
   schema: NodeRecordSchema,
-  toWire: (registration) => nodeRecordMapping.toWire({ ...registration, fenced: false }),
+  toWire: (registration) => nodeRecordMapping.toWire({ ...registration, ...RETIRED_FIELDS }),
   fromWire(record) {
-    const { fenced, ...registration } = nodeRecordMapping.fromWire(record);
+    const {
+      fenced,
+      marksCertificates: _marks,
+      judgesSilence: _judges,
+      knowsImageLayers: _knows,
+      ...registration
+    } = nodeRecordMapping.fromWire(record);
     return fenced ? { ...registration, guestLease: { witnesses: [] } } : registration;
   },
 };

@@ -19,7 +19,7 @@ for (const [kind, change] of Object.entries(changes)) {
         digest: `sha256:${digit.repeat(64)}`,
         operationId: `import-${digit}`,
       });
-      await cache.waitForRevision((await manifests.create(image, { versions: "supported" })).revision);
+      await cache.waitForRevision((await manifests.create(image, { allowsNewVersion: true })).revision);
     }
     const text = `[[${kind}]]\nname = "shop"\nimage = "web"\n[${kind}.programs.worker]\nimage = "jobs"\ncommand = ["work"]
 environment = { QUEUE = "mail", KEY = "\${env:KEY}" }\n`;

@@ -16,8 +16,6 @@ import { applied, createApplyScene, groupTable, refused, vmTable } from "#test/s
 import { aKernel, flattenDisk, openImageStore } from "#test/support/image-files.ts";
 import { tarOf } from "#test/support/layer-image.ts";
 import { startProjects } from "#test/support/project-scene.ts";
-import { aRegistration } from "#test/support/store-fixtures.ts";
-import { waitFor } from "#test/support/wait-for.ts";
 
 const run = promisify(execFile);
 const never = new AbortController().signal;
@@ -117,20 +115,6 @@ test("the same source is the same version, and its import replaces damaged layer
   await importShop(archiveOfApp([system], "2"));
   await succeed("image", "delete", "shop");
   assert.deepEqual([api.cache.snapshot().earlierImages.size, await readdir(chunks)], [0, []]);
-});
-
-test("while a node has Blixard 0.1.0, an image is one disk and gets no new version", async (context) => {
-  const { api, importShop } = await startImports(context);
-  const registration = aRegistration({ id: "old", knowsImageLayers: undefined });
-  await api.nodes.register({ registration, instanceId: "old-1", leaseTtlMs: 60_000 });
-  await waitFor("the node", () => api.cache.snapshot().node("old"));
-  await importShop(archiveOfApp([system, libraries], "1"));
-  assert.deepEqual(
-    manifestOf(api).files.map(({ role }) => role),
-    ["kernel", "disk"],
-  );
-  assert.equal(await readFromDisk(api, "/version"), "1");
-  await assert.rejects(importShop(archiveOfApp([], "2")), /when no node has Blixard 0\.1\.0/);
 });
 
 test("an apply imports a source with new content, and gives the new version to what uses the image", async (context) => {

@@ -130,10 +130,10 @@ test("the authority of 0.1.0 gets its mark when the last server is upgraded, and
     await markAuthorities(repository, api.cache.snapshot(), thief.clusterId);
     return hasMarkedAuthority(bundleAuthorities((await repository.authorities())?.value.nodes ?? []));
   }
-  assert.equal(await isMarkedAfter({ id: "old", server: true }), false);
+  assert.equal(await isMarkedAfter({ id: "old", server: true, version: "0.1.0" }), false);
   assert.equal(await isMarkedAfter({ id: "thief", server: false }), false);
-  assert.equal(await isMarkedAfter({ id: "node-1", server: true, marksCertificates: true }), false);
-  assert.equal(await isMarkedAfter({ id: "old", server: true, marksCertificates: true }), true);
+  assert.equal(await isMarkedAfter({ id: "node-1", server: true }), false);
+  assert.equal(await isMarkedAfter({ id: "old", server: true }), true);
   assert.ok(hasMarkedAuthority((await joinCluster({ ...machine, invitation, nodeId: "late" })).authoritiesPem));
 });
 

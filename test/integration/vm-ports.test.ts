@@ -108,18 +108,18 @@ test("a VM with the user network gets a network of its own where other machines 
   assert.equal(await networkOn("web", "node-1", { publishedPorts: [WEB] }), undefined, "QEMU has the port already");
 });
 
-test("published ports are plain between nodes only while their VM stays on 0.1.0 without WireGuard", async (context) => {
+test("published ports are encrypted between nodes, whatever the node of their VM has registered", async (context) => {
   const { api, succeed, run, publicationOf, vmOf } = await prepareNodes(context);
-  await registerNode(api, { id: "earlier", tunnel: aTunnel({ wireGuard: undefined, mtuBytes: undefined }) });
+  await registerNode(api, { id: "sparse", tunnel: aTunnel({ wireGuard: undefined, mtuBytes: undefined }) });
   await registerNode(api, { id: "unable", tunnel: aTunnel({ wireGuard: undefined }) });
   await succeed("vm create web --image demo --publish 8080:80");
   const view = api.cache.snapshot();
   const needs = pendingOf(view, vmOf("web").intent).network ?? assert.fail();
   const refusing = view.nodes().filter((node) => whyNodeCannotJoin(node, needs)?.includes("install wireguard-go"));
-  assert.deepEqual(refusing.map(({ id }) => id).toSorted(), ["earlier", "unable"]);
-  for (const nodeId of ["earlier", "unable", "node-1"]) {
+  assert.deepEqual(refusing.map(({ id }) => id).toSorted(), ["sparse", "unable"]);
+  for (const nodeId of ["sparse", "unable", "node-1"]) {
     await run("web", nodeId);
-    assert.equal(publicationOf("web")?.message.ownNetwork?.isEncrypted, nodeId !== "earlier", nodeId);
+    assert.equal(publicationOf("web")?.message.ownNetwork?.isEncrypted, true, nodeId);
   }
 });
 

@@ -240,7 +240,13 @@ export class CopyHost {
 /** Stands in for the guardian, and discards the renewals of the guest's lease. */
 async function connectToSink({ directory }: VmFiles): Promise<Socket> {
   const path = join(directory.root, "sink.sock");
-  const server = createServer((accepted) => void accepted.on("error", () => undefined).resume().unref());
+  const server = createServer(
+    (accepted) =>
+      void accepted
+        .on("error", () => undefined)
+        .resume()
+        .unref(),
+  );
   await once(server.listen(path), "listening");
   const socket = connect(path);
   await Promise.all([once(socket, "connect"), once(server, "connection")]);

@@ -71,7 +71,6 @@ export function aCreateVm(overrides: Partial<CreateVm> = {}): CreateVm {
 
 export function aRegistration(overrides: Partial<NodeRegistration> = {}): NodeRegistration {
   return {
-    knowsImageLayers: true,
     id: "node-1",
     capacity: { vcpus: 8, memoryBytes: 8 * 1024 ** 3, diskBytes: 100 * 1024 ** 3 },
     version: "0.2.0",

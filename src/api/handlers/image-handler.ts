@@ -16,8 +16,6 @@ import { checkImport } from "#store/cache/check-quota.ts";
 import { lookUpImage } from "#store/cache/find.ts";
 import { readBack } from "#store/cache/read-back.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import { hasNodeWithoutLayers } from "#store/cache/find-images.ts";
-import type { WriteOptions } from "#store/repositories/image-repository.ts";
 import { findImageVersion } from "#model/image/image-versions.ts";
 import { imageToMessage } from "#wire/image-message.ts";
 import { principalOf } from "../call/call.ts";
@@ -31,10 +29,6 @@ const MAXIMUM_PIECE_BYTES = 2 ** 20;
 
 export function createImageHandler(ports: ServerPorts): ServiceImpl<typeof ImageService> {
   const { images, manifests, cache, clock } = ports;
-
-  const withVersions = (): WriteOptions => ({
-    versions: hasNodeWithoutLayers(cache.snapshot()) ? "unsupported" : "supported",
-  });
 
   function toMessage(manifest: ImageManifest, selection: ProjectSelection, { values }: HandlerContext): Image {
     const { image, usedBy, shared } = showImage(cache.snapshot(), manifest, principalOf(values), selection);
@@ -56,13 +50,7 @@ export function createImageHandler(ports: ServerPorts): ServiceImpl<typeof Image
       const header = first.message.value;
       const operationId = parseOperationId(header.operationId, "header.operationId") ?? ports.newOperationId();
       const files = readFileInputs(cache.snapshot(), project, header.files);
-      const announced = {
-        ...header,
-        project,
-        operationId,
-        files,
-        needsWholeDisk: hasNodeWithoutLayers(cache.snapshot()),
-      };
+      const announced = { ...header, project, operationId, files };
       const sentBytes = header.files.reduce(
         (sum, { sizeBytes, isStored }) => sum + (isStored ? 0 : Number(sizeBytes)),
         0,
@@ -80,7 +68,7 @@ export function createImageHandler(ports: ServerPorts): ServiceImpl<typeof Image
           ? manifests.createEarly(imported.manifest)
           : manifests.create(
               { ...imported.manifest, ...origin },
-              { ...withVersions(), isForApply: origin.appliedFrom !== "" },
+              { allowsNewVersion: true, isForApply: origin.appliedFrom !== "" },
             ),
       );
       const { answer, created, repeated, revision } = written;
@@ -108,7 +96,7 @@ export function createImageHandler(ports: ServerPorts): ServiceImpl<typeof Image
       const operationId = parseOperationId(request.operationId) ?? ports.newOperationId();
       const { answer, revision } = await manifests.share(
         { project, name, operationId, timeMs: clock.now() },
-        { signal, ...withVersions() },
+        { signal, allowsNewVersion: true },
       );
       await readBack(cache, clock, revision, signal);
       return { image: imageToMessage(answer, [], true) };

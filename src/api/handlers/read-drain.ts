@@ -1,6 +1,5 @@
 /** Collects what `judgeSwitchOff` needs to know about a node, for NodeService and ExplainService. */
 import { create } from "@bufbuild/protobuf";
-import { Code, ConnectError } from "@connectrpc/connect";
 import { NodeNetworkService } from "#gen/api/blixard/node/v1/network_pb.ts";
 import { type SwitchOff, SwitchOffSchema } from "#gen/api/blixard/v1/node_pb.ts";
 import { judgeSwitchOff, stayingServers } from "#control/moves/judge-switch-off.ts";
@@ -82,9 +81,8 @@ async function readAddresses(
   try {
     const client = ports.nodeClient(NodeNetworkService, node.id);
     return (await client.listAddressDrains({}, { signal, timeoutMs: NODE_TIMEOUT_MS })).drains;
-  } catch (error) {
-    // A node of the previous release is drained before its upgrade.
-    return ConnectError.from(error).code === Code.Unimplemented ? [] : undefined;
+  } catch {
+    return undefined;
   }
 }
 

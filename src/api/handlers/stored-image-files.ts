@@ -9,7 +9,7 @@ import { chooseLayerFiles } from "#model/image/layer-files.ts";
 import { MAXIMUM_LAYERS } from "#model/image/oci-image.ts";
 import { invalid } from "#model/names.ts";
 import { qualifiedName } from "#model/project.ts";
-import { hasNodeWithoutLayers, reusableFilesOf } from "#store/cache/find-images.ts";
+import { reusableFilesOf } from "#store/cache/find-images.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { diskFirmwareCodec, imageFileRoleCodec } from "#wire/enum-codec.ts";
 import type { ServerPorts } from "../ports.ts";
@@ -29,8 +29,6 @@ export async function listReusableFiles(
   if (archiveDigests.length > MAXIMUM_MOUNTS)
     throw invalid("archiveDigests", "there are too many", `Give at most ${MAXIMUM_MOUNTS}.`);
   const view = cache.snapshot();
-  // The import could reach a server of Blixard 0.1.0, which needs every file.
-  if (hasNodeWithoutLayers(view)) return { files: [] };
   const current = view.images.get(qualifiedName({ project, name }))?.value;
   const known = reusableFilesOf(view, project);
   const whole = sums.flatMap((sum) => known.find((file) => file.sha256 === sum && !file.layers) ?? []);

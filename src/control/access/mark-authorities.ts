@@ -5,11 +5,15 @@
  * lock out the nodes that are down.
  */
 import type { AuthorityState } from "#model/access/authority.ts";
+import { isEarlierRelease } from "#model/cluster/release.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { CallOptions } from "#store/kv/key-value-store.ts";
 import type { AccessRepository } from "#store/repositories/access-repository.ts";
 import { hasMarkedAuthority, markAuthority } from "#trust/certificates.ts";
 import { isServer } from "./node-rights.ts";
+
+/** A server has a certificate with a mark once it has registered with this release or a later one. */
+const FIRST_MARKING_RELEASE = "0.2.0";
 
 export function areMarked({ nodes }: AuthorityState): boolean {
   return nodes.every(({ certificatePem }) => hasMarkedAuthority(certificatePem));
@@ -24,7 +28,7 @@ export async function markAuthorities(
 ): Promise<void> {
   if (areMarked(view.authorities)) return;
   const servers = view.nodes().filter(({ id, removed }) => !removed && isServer(view, id, Infinity));
-  if (servers.length === 0 || servers.some(({ marksCertificates }) => marksCertificates !== true)) return;
+  if (servers.length === 0 || servers.some(({ version }) => isEarlierRelease(version, FIRST_MARKING_RELEASE))) return;
   const previous = await repository.authorities(options);
   if (previous === undefined || previous.value.replacement !== undefined || areMarked(previous.value)) return;
   const marked = await Promise.all(previous.value.nodes.map((authority) => markAuthority(authority, clusterId)));

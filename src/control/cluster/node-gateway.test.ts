@@ -17,7 +17,7 @@ import { createPlacementRepository } from "#store/repositories/placement-reposit
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { intentOf } from "#test/support/cache-scene.ts";
-import { anImage, aRegistration, aReportOrder, aSpec, aStatus } from "#test/support/store-fixtures.ts";
+import { aRegistration, aReportOrder, aSpec, aStatus } from "#test/support/store-fixtures.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { strictTasks } from "#test/support/strict-tasks.ts";
 import { createNodeGateway } from "./node-gateway.ts";
@@ -79,16 +79,6 @@ test("a node with an incompatible release is refused, unless the others are away
   await waitFor("the newest to be known", () => cache.snapshot().node("newest")?.alive === true);
   await assert.rejects(register("old", "1.1.0"), { code: "VERSION_UNSUPPORTED" }, "it returns when it is upgraded");
   await register("old", "1.2.0");
-});
-
-test("a node of 0.1.0 is refused once an image has layer files", async (context) => {
-  const { store, cache, gateway } = await aStore(context);
-  const register = (id: string) => gateway(id).register(aRegistration({ id, knowsImageLayers: undefined }));
-  await register("early");
-  const files = anImage().files.map((file) => ({ ...file, role: "layers" as const }));
-  await cache.waitForRevision((await createImageRepository(store).create(anImage({ files }))).revision);
-  await assert.rejects(register("late"), { code: "VERSION_UNSUPPORTED" });
-  await gateway("late").register(aRegistration({ id: "late" }));
 });
 
 /** The leader gives the node a consensus member. */

@@ -30,7 +30,6 @@ import { imageNotFound } from "#model/not-found.ts";
 import { checkRelease } from "#model/cluster/release.ts";
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
 import { nodeIdsWithMember } from "#store/cache/node-members.ts";
-import { requireKnownImages } from "#store/cache/find-images.ts";
 import type { ImageRepository } from "#store/repositories/image-repository.ts";
 import type { JobRepository } from "#store/repositories/job-repository.ts";
 import type { NodeLease, NodeRepository } from "#store/repositories/node-repository.ts";
@@ -164,7 +163,6 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
     async register(registration, absenceMs = 0) {
       const view = cache.snapshot();
       checkRelease({ id: nodeId, version: registration.version }, liveNodes(view));
-      requireKnownImages(view, { ...registration, id: nodeId });
       const leaseTtlMs = isIndispensable(view, nodeId) ? PLANNED_ABSENCE_MS : LEASE_TTL_MS;
       const lease = await nodes.register({
         registration: { ...registration, id: nodeId },

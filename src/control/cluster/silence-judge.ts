@@ -19,6 +19,7 @@ import {
 } from "#model/cluster/judge-silence.ts";
 import type { Node } from "#model/cluster/node.ts";
 import { isAnswering, type NodeVerdict } from "#model/cluster/node-verdict.ts";
+import { forOlderPeers } from "#model/cluster/rolling-upgrade.ts";
 import { nodeIdsWithMember } from "#store/cache/node-members.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
@@ -160,9 +161,10 @@ async function record(
 ): Promise<void> {
   const view = cache.snapshot();
   const inOffice = view.leader(CONTROL_ROLE);
+  const leaseId = forOlderPeers("verdictsWithoutLease", view.heartbeats.get(nodeId)?.leaseId);
   await nodes.recordVerdict(
     {
-      judgement: { nodeId, verdict, leaseId: view.heartbeats.get(nodeId)?.leaseId },
+      judgement: { nodeId, verdict, leaseId },
       registration: view.registrations.get(nodeId),
       previous: view.judgements.get(nodeId),
       heartbeatRevision: view.heartbeats.get(nodeId)?.revision ?? 0n,

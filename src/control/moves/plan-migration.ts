@@ -5,7 +5,6 @@ import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { BlixardError } from "#base/errors.ts";
 import { isVersionSuitable, minorVersionOf } from "#model/image/image.ts";
 import type { Node } from "#model/cluster/node.ts";
-import { takesWidthOfHost } from "#model/cluster/address-width.ts";
 import { findLack, isOtherClock, type Processor, processorOfGuest, TCG_CPU } from "#model/cluster/processor.ts";
 import { nodeNotFound } from "#model/not-found.ts";
 import type { TraceContext } from "#base/trace-context.ts";
@@ -169,10 +168,9 @@ function chooseNode(view: StoreView, vm: Vm, from: Node, request: MigrationReque
 
 /**
  * Returns a function that says why the guest cannot continue on a node. What the nodes have not reported is no
- * obstacle here, because the other node compares everything again when the guest comes. The width of addresses is the
- * exception: a node of version 0.1 neither reports nor compares it.
+ * obstacle here, because the other node compares everything again when the guest comes.
  */
-function compareWithGuest(from: Node, { status, intent }: Vm): (to: Node) => string | undefined {
+function compareWithGuest(from: Node, { status }: Vm): (to: Node) => string | undefined {
   const { machine } = status;
   const accelerator = status.accelerator ?? from.accelerator;
   const booted = machine ?? { hypervisorVersion: from.hypervisorVersion, machineType: "q35" };
@@ -182,10 +180,6 @@ function compareWithGuest(from: Node, { status, intent }: Vm): (to: Node) => str
     isComparable && from.processor
       ? { ...processorOfGuest(from.processor, machine.cpu), addressBits: machine.addressBits }
       : undefined;
-  const isWidthUnknown =
-    machine !== undefined &&
-    machine.addressBits === undefined &&
-    takesWidthOfHost({ ...machine, accelerator }, intent.spec.memoryBytes);
   // A q35 may have come from an older version of QEMU, to which it cannot go back.
   const versions = [booted.hypervisorVersion, ...(booted.machineType === "q35" ? [from.hypervisorVersion] : [])];
   const lacks = new Map<Processor, string | undefined>();
@@ -200,9 +194,6 @@ function compareWithGuest(from: Node, { status, intent }: Vm): (to: Node) => str
       return `has hypervisor ${minorVersionOf(to.hypervisorVersion)}, not ${minorVersionOf(other)}`;
     if (isOtherClock(from.tscKhz ?? 0, to.tscKhz ?? 0)) {
       return `has a processor clock of ${to.tscKhz} kHz, not ${from.tscKhz} kHz`;
-    }
-    if (isWidthUnknown) {
-      return `may have another width of addresses than the guest (upgrade ${from.id}, or restart its daemon)`;
     }
     // The processor of a node that has got KVM since says nothing about its emulated guests.
     if (guest === undefined || to.processor === undefined || accelerator !== from.accelerator) return undefined;

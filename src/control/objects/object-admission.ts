@@ -117,7 +117,6 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
     const spec = kind.fields
       .filter((field) => isSet(input.spec, field))
       .map((field) => JSON.stringify([field.name, readField(input.spec, field)]));
-    const hasSecret = kind.fields.some((field) => field.isSecret && isSet(input.spec, field));
     spec.push(...Object.entries(readGivenVm(vmOf(input.spec))).map((entry) => JSON.stringify(entry)));
     return admit(options, { ...input, project }, signal, {
       action: `${verb} ${kind.name}`,
@@ -128,7 +127,7 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
         const write: ObjectWrite<T> = {
           what: `${verb} ${describeObject({ kind: kind.name, project, name })}`,
           // Changes of projects have the operation IDs of the cluster, which no user of a project can ask about.
-          operation: { ...operation, hasSecret, ...(isProjectKind(kind) && { project: undefined }) },
+          operation: { ...operation, ...(isProjectKind(kind) && { project: undefined }) },
           plan: (view) => checkPowers(kind, { principal: input.principal, view }, plan(view, changeOf(operation))),
           async check({ before, after }) {
             if (after === undefined || (before && changedFields(kind, before.spec, after.spec).length === 0)) return;

@@ -3,7 +3,6 @@ import type { Problem } from "#gen/api/blixard/v1/problem_pb.ts";
 import { nodeIdsWithMember } from "#store/cache/node-members.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { CONTROL_ROLE } from "#store/writes/leadership.ts";
-import { nodePath } from "#view/paths.ts";
 import { THE_CLUSTER } from "./finding.ts";
 import { OF_CLUSTER } from "./list-problems.ts";
 import { toProblem } from "./to-problem.ts";
@@ -42,28 +41,14 @@ export function quorumProblem(view: StoreView, nodeId: string, outdatedSinceMs?:
 
 /** Returns why nobody keeps the list up to date although the store works. */
 export function leaderProblem(view: StoreView): Problem | undefined {
-  const leader = view.leader(CONTROL_ROLE);
-  if (leader === undefined) {
-    return toProblem({
-      ...ofCluster,
-      kind: "no_leader",
-      title: "The cluster has no leader",
-      reason: "Until a server is elected, no VM is placed or moved, and no other problem is noticed.",
-      response: "The servers elect one, which usually takes a few seconds.",
-      advice: "If it lasts, `blixard cluster status` shows the state of the store.",
-    });
-  }
-  const node = view.node(leader.nodeId);
-  // Only a node of release 0.1.0 lacks this.
-  if (node === undefined || node.judgesSilence === true) return undefined;
+  if (view.leader(CONTROL_ROLE) !== undefined) return undefined;
   return toProblem({
     ...ofCluster,
     kind: "no_leader",
-    severity: "warning",
-    title: "The leader does not look for problems",
-    reason: `The leader ${node.id} runs Blixard ${node.version}, so this list is not kept up to date.`,
-    advice: "Upgrade the remaining servers.",
-    path: nodePath(node.id),
+    title: "The cluster has no leader",
+    reason: "Until a server is elected, no VM is placed or moved, and no other problem is noticed.",
+    response: "The servers elect one, which usually takes a few seconds.",
+    advice: "If it lasts, `blixard cluster status` shows the state of the store.",
   });
 }
 

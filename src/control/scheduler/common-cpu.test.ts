@@ -49,7 +49,7 @@ describe("the width of a VM's addresses", () => {
   it("is the smallest one of the nodes that it could move to, also if it names its processor", () => {
     assert.deepEqual(widthsWith({ processor: narrow }), { commonAddressBits: 39 });
     assert.deepEqual(widthsWith({ processor: { ...intel, addressBits: 39 } }), { commonAddressBits: 48 });
-    assert.deepEqual(widthsWith({ processor: { ...rome, addressBits: undefined } }), {});
+    assert.deepEqual(widthsWith({ processor: { ...rome, addressBits: undefined } }), { commonAddressBits: 48 });
   });
 
   it("is known for all templates only if no node with KVM has ever had another one", () => {

@@ -35,13 +35,12 @@ export function commonCpuOf(
     const suitable = withKvm.filter((node) => !node.removed && constraints.every((term) => matches(term, node.labels)));
     const processors = new Set(suitable.flatMap((node) => node.processor ?? []));
     const reachable = [processor, ...processors].filter(({ vendor }) => vendor === processor.vendor);
-    // A node of version 0.1 ignores the width of a guest that arrives, so no guest is narrowed while there is one.
-    const commonAddressBits = Math.min(...reachable.map(({ addressBits = 0 }) => addressBits));
+    const knownBits = reachable.flatMap(({ addressBits }) => addressBits ?? []);
     const { addressBits: soleAddressBits } = processor;
     const isSole = withKvm.every((node) => node.processor?.addressBits === soleAddressBits);
     return {
       commonCpu: planCommonCpu(processor, processors),
-      ...(commonAddressBits > 0 && { commonAddressBits }),
+      ...(knownBits.length > 0 && { commonAddressBits: Math.min(...knownBits) }),
       ...(isSole && soleAddressBits !== undefined && { soleAddressBits }),
     };
   });

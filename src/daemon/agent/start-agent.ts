@@ -21,7 +21,7 @@ import { serviceKind } from "#kinds/declared/network/service.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import type { NodeRegistration } from "#model/cluster/node.ts";
-import { FEATURE_LEVEL, RELEASE_FLAGS } from "#model/cluster/rolling-upgrade.ts";
+import { FEATURE_LEVEL } from "#model/cluster/rolling-upgrade.ts";
 import { recentUsage } from "#model/usage.ts";
 import type { VolumeFile } from "#disks/rules/vm-volumes.ts";
 import { createPeerNodes } from "#peer/guest-tunnel.ts";
@@ -160,7 +160,6 @@ function registrationOf(
     tscKhz: capabilities.tscKhz,
     server: link.server !== undefined,
     featureLevel: FEATURE_LEVEL,
-    ...RELEASE_FLAGS,
     labels: config.node.labels,
     ...(networkSupport.kind === "supported"
       ? { tunnel: networkSupport.endpoint }

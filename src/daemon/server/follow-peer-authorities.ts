@@ -57,7 +57,7 @@ export function followPeerAuthorities(
     if (authorities.peers.length === 0) return BUSY_INTERVAL_MS;
     await replacer.tendKey(authorities, { signal });
     await options.markAuthorities(signal);
-    // Nothing wakes this task when the last server of release 0.1.0 is upgraded.
+    // Nothing wakes this task when the last server has registered after its upgrade.
     const restMs = areMarked(authorities) ? INTERVAL_MS : UPGRADE_INTERVAL_MS;
     if (reload === undefined) return replacement === undefined ? restMs : BUSY_INTERVAL_MS;
     if (!fulfils(heldTrust(renewer.material), wantedTrust(authorities, "peers"))) await updateFiles(signal);

@@ -1,7 +1,6 @@
 /**
- * Encrypts what is plain in the store: the records of release 0.1.0, and what its servers write during an upgrade. The
- * start of the last upgraded server finds all of them, and the daily pass those of a server that was removed instead.
- * Each server then erases the plain copies from the files of its member.
+ * Encrypts the records that release 0.1.0 has stored in plain text. Each server then erases the plain copies from the
+ * files of its member.
  */
 import type { Repetition } from "#base/tasks.ts";
 import { plainRecordsKey } from "#store/kv/keys.ts";
@@ -13,27 +12,14 @@ const INTERVAL_MS = 24 * 3_600_000;
 const WAIT_MS = 30_000;
 const RETRY = { initialMs: 1_000, maximumMs: 300_000 };
 
-export function keepRecordsSealed(
-  { tasks, clock, version, telemetry }: StartEnvironment,
-  store: NodeStore,
-): Repetition {
-  const { raw, cache, history } = store;
+export function keepRecordsSealed({ tasks, clock, telemetry }: StartEnvironment, store: NodeStore): Repetition {
+  const { raw, history } = store;
   const warning = "could not encrypt all records of the store, or erase their plain copies";
-  /** A server of another release may still write plain records. */
-  const isUpgrading = (): boolean =>
-    cache
-      .snapshot()
-      .nodes()
-      .some((node) => node.alive && node.server && node.version !== version);
 
   return tasks.repeat({ name: "sealing", warning, clock, backoff: RETRY }, async (signal) => {
     await sealWithPresentKey(store, { signal });
     const { modRevision = 0n } = (await raw.get(plainRecordsKey, { signal })) ?? {};
     if (history === undefined || modRevision <= (await history.erasedRevision())) return INTERVAL_MS;
-    if (isUpgrading()) {
-      while (isUpgrading()) await clock.delay(WAIT_MS, signal);
-      return 0;
-    }
     if (!(await history.erase(modRevision, signal))) return WAIT_MS;
     telemetry.logger.info("erased the plain copies of encrypted records from the store's files");
     return 0;

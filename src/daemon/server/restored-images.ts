@@ -12,7 +12,6 @@ import type { BackupImport, RestoredImages } from "#control/backup/backup-enviro
 import { type ImageFileInput, type ImageHeaderInput, parseImageHeader } from "#image/image-header.ts";
 import type { TargetAccess } from "#model/backup/archive.ts";
 import { checkImport } from "#store/cache/check-quota.ts";
-import { hasNodeWithoutLayers } from "#store/cache/find-images.ts";
 import { MAXIMUM_LAYER_FILES } from "#model/image/layer-files.ts";
 import { readBack } from "#store/cache/read-back.ts";
 
@@ -56,7 +55,7 @@ export function createRestoredImages(
     content: Content,
     call: ArchiveCall,
   ) {
-    const header = { ...content, project, operationId, needsWholeDisk: hasNodeWithoutLayers(cache.snapshot()) };
+    const header = { ...content, project, operationId };
     // Both refuse again later, but only after the files have taken their room.
     const { name } = parseImageHeader(header);
     const diskBytes = content.files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);

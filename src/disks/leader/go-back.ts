@@ -11,14 +11,7 @@ import { disksToReturnTo } from "../rules/vm-disk-sets.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { VmMove, VmPlacement } from "#model/vm/vm-placement.ts";
-import {
-  findVolumeReport,
-  hasArrived,
-  isMissing,
-  isOwn,
-  type VolumeDisk,
-  volumesOf,
-} from "../rules/vm-volumes.ts";
+import { findVolumeReport, hasArrived, isMissing, isOwn, type VolumeDisk, volumesOf } from "../rules/vm-volumes.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { type PlacementWrite, recordsOf, versionedVolume, type VolumeWrite } from "#store/writes/placement-write.ts";

@@ -12,6 +12,7 @@ import {
 } from "../rules/disk-copy.ts";
 import { hasStopped, type Node } from "#model/cluster/node.ts";
 import { isAnswering } from "#model/cluster/node-verdict.ts";
+import { releaseKeyOf } from "#model/cluster/rolling-upgrade.ts";
 import { olderDisksOf } from "../rules/vm-disk-sets.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import type { PlacementRefusal, VmDiskCopy, VmPlacement } from "#model/vm/vm-placement.ts";
@@ -52,12 +53,14 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number, expiry: Expiry)
   /** Only the same release certainly keeps copies in the same way. */
   const planners = new Map<string, PlacementPlanner>();
 
-  function plannerFor(view: StoreView, { version, driver }: Node): PlacementPlanner {
-    return planners.getOrInsertComputed(`${driver} ${version}`, () => {
+  function plannerFor(view: StoreView, own: Node): PlacementPlanner {
+    const { driver } = own;
+    const release = releaseKeyOf(own);
+    return planners.getOrInsertComputed(`${driver} ${release}`, () => {
       const snapshot = placementSnapshot(view, [], maximumVmsPerNode);
       const nodes = snapshot.nodes.filter(({ id }) => {
         const node = view.node(id);
-        return node?.version === version && node.driver === driver && node.apiAddress !== undefined;
+        return node?.driver === driver && releaseKeyOf(node) === release && node.apiAddress !== undefined;
       });
       return createPlacementPlanner({ ...snapshot, nodes });
     });

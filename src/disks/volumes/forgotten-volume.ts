@@ -25,7 +25,6 @@ export function planForgottenVolume(
   { volumeId: id, diskSetId, sizeBytes, owner }: FoundFile,
   { nodeId, timeMs }: Reporter,
 ): VolumeObject | undefined {
-  // A node of 0.1.0 reports no size.
   if (sizeBytes === undefined || !isObjectId(id) || !isDiskSetId(diskSetId)) return undefined;
   const isOfNode = (volume: VolumeObject): boolean =>
     volume.assigned?.deletion !== undefined &&

@@ -18,6 +18,7 @@ it("closes its files when the conversion cannot begin: Node.js ends a process th
     user: { uid: 1, gid: 1 },
     temporaryDirectory,
     maximumBytes: 1,
+    layerFiles: { stored: [], add: () => assert.fail("a disk has no layers") },
     async open(...args: Parameters<typeof open>) {
       const file = await open(...args);
       // A user namespace may lack the user of the converter.

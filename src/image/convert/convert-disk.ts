@@ -59,8 +59,7 @@ export interface ConvertOptions extends ToolOptions, TemporaryFiles {
   readonly maximumBytes: number;
   /** Selects one of several images in a container archive. */
   readonly containerImage?: string | undefined;
-  /** Undefined: the disk of a container image must have all its data, because a node cannot use layer files. */
-  readonly layerFiles?: LayerFiles | undefined;
+  readonly layerFiles: LayerFiles;
 }
 
 export interface LayerFiles {
@@ -86,25 +85,10 @@ export async function* convertDisk(
     if (bytes > options.maximumBytes) throw new TooMuchData("disk");
     await original.writeFile(piece).catch(throwStorageError);
   }
-  yield* toQcow2(format, [original], options, signal);
-}
-
-/**
- * @param originals the disk. One in qcow2 is followed by its backing file
- * @throws BlixardError IMAGE_INVALID; errors of `runTool`; the signal's reason
- */
-export async function* toQcow2(
-  format: ForeignFormat["format"] | "qcow2",
-  originals: readonly FileHandle[],
-  options: ConvertOptions,
-  signal: AbortSignal,
-): AsyncGenerator<Uint8Array, void> {
   const { user } = options;
-  if (user !== undefined) for (const original of originals) await original.chown(user.uid, user.gid);
+  if (user !== undefined) await original.chown(user.uid, user.gid);
   await using converted = await openNameless(options);
-  await whileSmall(converted, options, signal, (until) =>
-    runQemuImg(format, originals.toSpliced(1, 0, converted), options, until),
-  );
+  await whileSmall(converted, options, signal, (until) => runQemuImg(format, [original, converted], options, until));
   yield* converted.createReadStream({ start: 0, autoClose: false }) as AsyncIterable<Buffer>;
 }
 
@@ -147,20 +131,16 @@ async function openNameless(options: ConvertOptions): Promise<FileHandle> {
   }
 }
 
-/** @param files the disk, the result, and the backing file of a qcow2 disk */
+/** @param files the disk and the result */
 async function runQemuImg(
   format: string,
   files: readonly FileHandle[],
   options: ConvertOptions,
   signal: AbortSignal,
 ): Promise<void> {
-  const nodeOf = (descriptor: number) => ({
-    driver: format,
-    file: { driver: "file", filename: `/proc/self/fd/${descriptor}` },
-  });
-  const backings: Partial<Record<string, object | null>> = { vmdk: null, qcow2: { ...nodeOf(5), backing: null } };
+  const file = { driver: "file", filename: "/proc/self/fd/3" };
   // The formats are explicit, so that qemu-img does not guess them from the content or open a backing file.
-  const source = `json:${JSON.stringify({ ...nodeOf(3), backing: backings[format] })}`;
+  const source = `json:${JSON.stringify({ driver: format, file, ...(format === "vmdk" && { backing: null }) })}`;
   const args = ["convert", "-O", "qcow2", source, "/proc/self/fd/4"];
   const run = { tool: "qemu-img", args, extra: files.map(({ fd }) => fd), timeoutMs: TIMEOUT_MS };
   const rejection = await runTool(run, options, signal);

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import * as z from "zod/mini";
 import { BlixardError } from "#base/errors.ts";
 import { omittable, parseJson } from "#base/json.ts";
-import { chooseLayerFiles, groupLayers, MAXIMUM_LAYER_FILES } from "#model/image/layer-files.ts";
+import { chooseLayerFiles, groupLayers } from "#model/image/layer-files.ts";
 import { invalidOciImage } from "#model/image/oci-errors.ts";
 import { parseContainerConfig } from "#model/image/oci-image.ts";
 import { ForeignFolder, removeTree } from "#process/foreign-folder.ts";
@@ -22,7 +22,7 @@ import { readContainerArchive } from "../formats/container-archive.ts";
 import type { LayerJob, LayerResult } from "../layers/convert-layers.ts";
 import { MAXIMUM_FILES } from "../layers/read-layer.ts";
 import { planProgram } from "./container-program.ts";
-import { type ConvertOptions, toQcow2 } from "./convert-disk.ts";
+import type { ConvertOptions } from "./convert-disk.ts";
 import { decompress } from "./decompress.ts";
 import { runTool } from "./run-tool.ts";
 import { TooMuchData } from "../formats/too-much-data.ts";
@@ -64,7 +64,6 @@ export async function* convertOciArchive(
     for (const [index, { layers, layerFile }] of job.groups.entries()) {
       for (const { archiveFile } of layers) await folder.remove(archiveFile);
       await using file = await folder.openFile(layerFile);
-      if (options.layerFiles === undefined) return yield* toQcow2("qcow2", [disk, file], options, signal);
       const content = written[index];
       if (content === undefined) throw converterFailed("it has left out a layer");
       await options.layerFiles.add(file.createReadStream(streaming), {
@@ -124,7 +123,7 @@ async function prepareJob(
   );
   const { config, diffIds } = parseContainerConfig(String(archived.config), archived.layers.length);
   options.onContainerConfig?.(config);
-  const offered = layerFiles?.stored ?? [];
+  const offered = layerFiles.stored;
   if (chooseLayerFiles(offered, diffIds).length < offered.length) {
     throw invalidOciImage("the stored layer files do not fit it, or each other");
   }
@@ -137,8 +136,7 @@ async function prepareJob(
   }
   const stored = [];
   for (const file of offered) stored.push({ ...file.layers, indexFile: (await write([await file.readIndex()])).name });
-  // For a whole disk, all layers get one file.
-  const groups = groupLayers(added, layerFiles === undefined ? MAXIMUM_LAYER_FILES : offered.length);
+  const groups = groupLayers(added, offered.length);
   const job = {
     diffIds,
     stored,

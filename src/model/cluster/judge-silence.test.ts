@@ -9,11 +9,10 @@ import {
   type SilenceEvidence,
 } from "./judge-silence.ts";
 
-const OLD = { judgesSilence: undefined };
 const SERVER = { server: true };
 
 function aNode(id: string, more: Partial<JudgedNode> = {}): JudgedNode {
-  return { id, alive: true, server: false, judgesSilence: true, apiAddress: `${id}:7001`, removed: false, ...more };
+  return { id, alive: true, server: false, apiAddress: `${id}:7001`, removed: false, ...more };
 }
 
 function silenceOf(heartbeatAgeMs: number, more: Partial<SilenceEvidence> = {}): SilenceEvidence {
@@ -23,26 +22,21 @@ function silenceOf(heartbeatAgeMs: number, more: Partial<SilenceEvidence> = {}):
 
 const idsOf = (nodes: readonly JudgedNode[]): readonly string[] => nodes.map(({ id }) => id);
 
-test("a node of release 0.1.0 has the time for its rarer heartbeats", () => {
+test("a node is dead before the end of its lease only if its heartbeats are overdue too", () => {
   const others = [aNode("witness")];
-  assert.equal(judgeSilence(aNode("new"), others, silenceOf(2_000)), "dead");
-  assert.equal(judgeSilence(aNode("old", OLD), others, silenceOf(3_000)), undefined);
-  assert.equal(judgeSilence(aNode("old", OLD), others, silenceOf(4_000)), "dead");
+  assert.equal(judgeSilence(aNode("silent"), others, silenceOf(1_000)), undefined);
+  assert.equal(judgeSilence(aNode("silent"), others, silenceOf(2_000)), "dead");
 });
 
-test("beside a server of release 0.1.0, or with only such witnesses, the verdict waits for the end of the lease", () => {
-  const cases = [
-    [[aNode("old", { ...OLD, ...SERVER }), aNode("witness")], silenceOf(5_000)],
-    [[aNode("old", OLD)], silenceOf(5_000, { witnesses: [] })],
-  ] as const;
-  for (const [others, evidence] of cases) {
-    assert.equal(judgeSilence(aNode("silent"), others, evidence), undefined);
-    assert.equal(judgeSilence(aNode("silent", { alive: false }), others, evidence), "dead");
-  }
+test("if other nodes answer but none can testify, the verdict waits for the end of the lease", () => {
+  const others = [aNode("other", { apiAddress: undefined })];
+  const evidence = silenceOf(5_000, { witnesses: [] });
+  assert.equal(judgeSilence(aNode("silent"), others, evidence), undefined);
+  assert.equal(judgeSilence(aNode("silent", { alive: false }), others, evidence), "dead");
 });
 
 test("the witnesses are the servers, and then agents that the judge reaches", () => {
-  const agents = [aNode("old", OLD), aNode("lost", { alive: false }), aNode("silent"), aNode("one"), aNode("two")];
+  const agents = [aNode("lost", { alive: false }), aNode("silent"), aNode("one"), aNode("two")];
   const silentIds = new Set(["silent"]);
   assert.deepEqual(idsOf(chooseWitnesses(agents, silentIds)), ["one", "two"]);
   const servers = ["a", "b", "c"].map((id) => aNode(id, SERVER));

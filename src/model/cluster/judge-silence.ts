@@ -30,7 +30,7 @@ const WITNESSES = { minimum: 2, maximum: 4 };
 const HEARTBEAT_LATENESS_MS = 500;
 const MASS_SILENCE = { nodes: 2, share: 1 / 3 };
 
-export type JudgedNode = Pick<Node, "id" | "alive" | "verdict" | "server" | "judgesSilence" | "apiAddress" | "removed">;
+export type JudgedNode = Pick<Node, "id" | "alive" | "verdict" | "server" | "apiAddress" | "removed">;
 
 /** What one node has noticed of another. */
 export interface Testimony {
@@ -65,14 +65,10 @@ export function canBeProbed({ apiAddress }: JudgedNode): boolean {
 
 /** Several servers judge each node, because one of them may die with it. */
 export function nodesJudgedBy<T extends JudgedNode>(judgeId: string, nodes: readonly T[]): readonly T[] {
-  const judgeIds = nodes.flatMap((node) => (node.server && canTestify(node) ? [node.id] : []));
+  const judgeIds = nodes.flatMap((node) => (node.server && isAnswering(node) ? [node.id] : []));
   if (!judgeIds.toSorted().slice(0, MAXIMUM_JUDGES).includes(judgeId)) return [];
   const isWatched = (node: T): boolean => !node.alive || (isCloselyWatched(nodes.length) && canBeProbed(node));
   return nodes.filter((node) => node.id !== judgeId && node.verdict !== "dead" && !node.removed && isWatched(node));
-}
-
-function canTestify(node: JudgedNode): boolean {
-  return node.judgesSilence === true && isAnswering(node);
 }
 
 /**
@@ -81,7 +77,7 @@ function canTestify(node: JudgedNode): boolean {
  * @param silentIds nodes whose kernels do not answer the judge
  */
 export function chooseWitnesses<T extends JudgedNode>(others: readonly T[], silentIds: ReadonlySet<string>): T[] {
-  const able = others.filter((node) => canTestify(node) && node.apiAddress !== undefined);
+  const able = others.filter((node) => isAnswering(node) && node.apiAddress !== undefined);
   const servers = able.filter(({ server }) => server);
   const bySilence = (left: T, right: T): number => Number(silentIds.has(left.id)) - Number(silentIds.has(right.id));
   const count = Math.min(Math.max(servers.length, WITNESSES.minimum), WITNESSES.maximum);
@@ -112,21 +108,18 @@ export function judgeSilence(
   if (node.verdict === "dead") return "dead";
   if (node.alive) {
     const isCertain = evidence.isSilenceTelling && allowsEarlyVerdict(others, heard.length);
-    return isKernelSilent && isCertain && areHeartbeatsSilent(node, testimonies) ? "dead" : undefined;
+    return isKernelSilent && isCertain && areHeartbeatsSilent(testimonies) ? "dead" : undefined;
   }
   if (isKernelSilent) return "dead";
   if (evidence.withoutLeaseMs >= DAEMON_PATIENCE_MS) return "abandoned";
   return node.verdict ?? (kernelAnswers ? "daemon_silent" : undefined);
 }
 
-/** Nodes of release 0.1.0 cannot testify, and its servers would go on renewing the lease of a node that is called dead. */
 function allowsEarlyVerdict(others: readonly JudgedNode[], testimonyCount: number): boolean {
-  const answering = others.filter(isAnswering);
-  if (answering.some(({ server, judgesSilence }) => server && judgesSilence !== true)) return false;
-  return testimonyCount > 0 || answering.length === 0;
+  return testimonyCount > 0 || !others.some(isAnswering);
 }
 
-function areHeartbeatsSilent({ judgesSilence }: JudgedNode, testimonies: readonly Testimony[]): boolean {
-  const intervalMs = judgesSilence === true ? heartbeatTiming.watchedIntervalMs : heartbeatTiming.intervalMs;
-  return testimonies.every(({ heartbeatAgeMs = Infinity }) => heartbeatAgeMs > intervalMs + HEARTBEAT_LATENESS_MS);
+function areHeartbeatsSilent(testimonies: readonly Testimony[]): boolean {
+  const limitMs = heartbeatTiming.watchedIntervalMs + HEARTBEAT_LATENESS_MS;
+  return testimonies.every(({ heartbeatAgeMs = Infinity }) => heartbeatAgeMs > limitMs);
 }

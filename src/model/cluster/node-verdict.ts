@@ -14,7 +14,7 @@ export type NodeVerdict = (typeof nodeVerdicts)[number];
 export interface Judgement {
   readonly nodeId: string;
   readonly verdict: NodeVerdict;
-  /** The lease that the node still held. Another one ends the verdict, because servers of release 0.1.0 do not delete it. */
+  /** The lease that the node still held. Only the previous release reads it (`rolling-upgrade.ts`). */
   readonly leaseId?: string | undefined;
 }
 

@@ -47,7 +47,7 @@ export interface NodeRegistration {
   /** Resources available to guests: the host's minus the reserved ones. vCPUs include the node's overcommit ratio. */
   readonly capacity: NodeResources;
   readonly version: string;
-  /** Only `hasFeature` in `rolling-upgrade.ts` reads it. */
+  /** Only `rolling-upgrade.ts` reads it. */
   readonly featureLevel?: number | undefined;
   readonly driver: RuntimeDriver;
   readonly accelerator: Accelerator;
@@ -65,12 +65,6 @@ export interface NodeRegistration {
   readonly tscKhz?: number | undefined;
   readonly startTimeMs: number;
   readonly server: boolean;
-  /** As a server, it has a certificate that says so. Absent: it runs release 0.1.0. */
-  readonly marksCertificates?: boolean | undefined;
-  /** It follows `judge-silence.ts`, as a witness and as a server. Absent: it runs release 0.1.0. */
-  readonly judgesSilence?: boolean | undefined;
-  /** It can use images with layer files, and earlier versions of an image. Blixard 0.1.0 cannot. */
-  readonly knowsImageLayers?: boolean | undefined;
   /** `host:port` of its API for other nodes. */
   readonly apiAddress: string | undefined;
   /** `host:port` of its API for users outside the nodes' network. Absent: it has no other address for them. */

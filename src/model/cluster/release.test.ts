@@ -38,7 +38,11 @@ test("the error for an incompatible node names the other release, and what to do
 test("a node of 0.1.0 is refused by name, whether it registers or is in the cluster already", () => {
   const old = { id: "node-1", version: "0.1.0" };
   const current = { id: "node-2", version: OLDEST_RELEASE };
-  const refusal = { code: "VERSION_UNSUPPORTED", message: /node-1 has version 0.1.0/, hint: /install .* on node node-1/ };
+  const refusal = {
+    code: "VERSION_UNSUPPORTED",
+    message: /node-1 has version 0.1.0/,
+    hint: /install .* on node node-1/,
+  };
   assert.throws(() => checkRelease(old, []), refusal);
   assert.throws(() => checkRelease(old, [current]), refusal);
   assert.throws(() => checkRelease(current, [old]), refusal);

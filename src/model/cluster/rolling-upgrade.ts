@@ -17,7 +17,7 @@
 export const OLDEST_RELEASE = "0.2.0";
 
 /** This program announces it. A peer that announces none has level 0. */
-export const FEATURE_LEVEL = 1;
+export const FEATURE_LEVEL = 2;
 
 interface UpgradeFeature {
   readonly level: number;
@@ -34,6 +34,12 @@ export const upgradeFeatures = {
     reason:
       "Release 0.2.0 takes a node without three flags, or a guardian without `freezesGuests`, for one of 0.1.0. So both still send them.",
   },
+  verdictsWithoutLease: {
+    level: 2,
+    since: "0.3.0",
+    reason:
+      "A server of 0.2.0 ignores the verdict about a node that holds a lease, unless the verdict names that lease. So verdicts still do.",
+  },
 } as const satisfies Readonly<Record<string, UpgradeFeature>>;
 
 export type FeatureName = keyof typeof upgradeFeatures;
@@ -47,14 +53,12 @@ export function hasFeature({ featureLevel = 0 }: UpgradePeer, name: FeatureName)
   return featureLevel >= upgradeFeatures[name].level;
 }
 
+/** Versions alone would call the commits between two releases the same. */
+export function releaseKeyOf({ version, featureLevel = 0 }: UpgradePeer & { readonly version: string }): string {
+  return `${version}+${featureLevel}`;
+}
+
 /** Returns `value`, which only peers without the feature need. */
 export function forOlderPeers<const Value>(_name: FeatureName, value: Value): Value {
   return value;
 }
-
-/** Every registration has them, and this release reads none. */
-export const RELEASE_FLAGS = forOlderPeers("featureLevels", {
-  marksCertificates: true,
-  judgesSilence: true,
-  knowsImageLayers: true,
-});

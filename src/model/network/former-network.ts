@@ -27,12 +27,12 @@ export function withNetworkOfGuest(vm: Vm): Vm {
   };
 }
 
-/** Returns what the next intent must hold. @param nodeWaits whether its node makes the next guest wait */
-export function planFormerNetwork(vm: Vm, next: VmIntent, nodeWaits: boolean): FormerNetwork | undefined {
+/** Returns what the next intent must hold. */
+export function planFormerNetwork(vm: Vm, next: VmIntent): FormerNetwork | undefined {
   const { intent, status } = vm;
   const held = formerNetworkOf(vm);
   if (held !== undefined || next.restartGeneration === intent.restartGeneration) return held;
-  if (status.startTimeMs === undefined || !nodeWaits) return undefined;
+  if (status.startTimeMs === undefined) return undefined;
   const { networkAddress: address, spec } = intent;
   const isRouted = address !== undefined || findPortForOwnNetwork(spec.network) !== undefined;
   const isSame = hasSameContent([spec.network, address], [next.spec.network, next.networkAddress]);

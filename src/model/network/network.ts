@@ -202,7 +202,7 @@ export interface TunnelEndpoint {
   readonly port: number;
   /** Undefined: the node has no WireGuard. The private key never leaves the node. */
   readonly wireGuard: { readonly publicKey: string; readonly port: number } | undefined;
-  /** The largest packet that reaches the address in one piece. Absent: the node has release 0.1.0. */
+  /** The largest packet that reaches the address in one piece. Default: `PATH_MTU.default`. */
   readonly mtuBytes?: number | undefined;
 }
 

@@ -15,7 +15,7 @@ import type { BridgedGuest } from "./network/bridge-watch.ts";
 import type { EgressGuard } from "#network/egress/egress-guard.ts";
 import type { EndedGuests } from "./machine/ended-guests.ts";
 import { findComplaints, planVmExit } from "./machine/exit-cause.ts";
-import { type InstanceNote, noteOf, withRecordedWidth } from "./plan/instance-note.ts";
+import { type InstanceNote, noteOf } from "./plan/instance-note.ts";
 import { createQemuMachine, type QemuMachine } from "./machine/qemu-machine.ts";
 import { connectAgain } from "./monitor/stay-connected.ts";
 import { invalidateResumeSource } from "./saved/resume-source.ts";
@@ -32,12 +32,8 @@ export interface QemuMachinesOptions extends MachineEnvironment {
 export interface QemuMachines {
   /** Creates the machine of a guest that the guardian has. */
   add(report: GuestReport, note: InstanceNote, secrets: SecretValues | undefined): QemuMachine;
-  /** Finds what earlier daemons left. @param hostBits the width of this host's addresses */
-  recover(
-    client: GuardianClient,
-    reports: readonly GuestReport[],
-    hostBits?: number,
-  ): Promise<readonly RecoveredMachine[]>;
+  /** Finds what earlier daemons left. */
+  recover(client: GuardianClient, reports: readonly GuestReport[]): Promise<readonly RecoveredMachine[]>;
   onExited(report: GuestReport): void;
   onStderr(report: GuestReport): void;
   onFreeze(report: GuestReport): void;
@@ -111,12 +107,8 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
     }
   }
 
-  async function recoverMachine(
-    report: GuestReport,
-    client: GuardianClient,
-    hostBits?: number,
-  ): Promise<RecoveredMachine> {
-    const note = withRecordedWidth(noteOf(report), hostBits);
+  async function recoverMachine(report: GuestReport, client: GuardianClient): Promise<RecoveredMachine> {
+    const note = noteOf(report);
     const secrets = note.machine.plan.hasSecrets ? await client.readSecrets(report.instanceId) : undefined;
     const machine = add(report, note, secrets);
     if (note.isEgressGuarded) await closeEgressAgain(report, note, client, options);
@@ -138,11 +130,11 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
 
   return {
     add,
-    async recover(client, all, hostBits) {
+    async recover(client, all) {
       const reports = latestOfEachVm(all, ended.addReplaced);
       return Promise.all(
         reports.map(async (report) =>
-          report.exit === undefined ? recoverMachine(report, client, hostBits) : recoverEnd(report, report.exit),
+          report.exit === undefined ? recoverMachine(report, client) : recoverEnd(report, report.exit),
         ),
       );
     },

@@ -300,8 +300,7 @@ async function recover(parts: RuntimeParts): Promise<readonly RecoveredMachine[]
   const { vmsDir, host, machines, inOrder, captures } = parts;
   const { tasks } = host.telemetry;
   const client = await host.client();
-  const { processor } = (await parts.offers.current()).capabilities;
-  const recovered = await machines.recover(client, parts.probes.takeOut(await client.list()), processor?.addressBits);
+  const recovered = await machines.recover(client, parts.probes.takeOut(await client.list()));
   await parts.backups.recover();
   for (const { vmId, kind } of recovered) {
     // If this fails, it is repeated before the next start or change. A restore waits for those, which know the copy.

@@ -52,12 +52,11 @@ export function createNodeIndex(monotonicMs: () => number, onChange: (nodeId: st
   function join(registration: NodeRegistration): Node {
     const { id } = registration;
     const judgement = judgements.get(id)?.value;
-    const hasReturned = heartbeats.has(id) && heartbeats.get(id)?.leaseId !== judgement?.leaseId;
     const { cordoned, draining, removed } = policies.get(id) ?? noNodePolicy;
     return {
       ...registration,
       alive: heartbeats.has(id),
-      ...(judgement !== undefined && !hasReturned && { verdict: judgement.verdict }),
+      ...(judgement !== undefined && { verdict: judgement.verdict }),
       seenAlive: seenAlive.has(id),
       cordoned: cordoned || draining || removed,
       draining,

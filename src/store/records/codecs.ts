@@ -280,7 +280,7 @@ export interface RecordedOperation {
   readonly what: string;
   /** The SHA-256 of the request, in hex, tells a retry from another request with the same ID. */
   readonly requestDigest: string;
-  /** A request with a secret has its digest here instead, where it is encrypted. */
+  /** Releases before 0.3.0 have stored the digest of a request with a secret here instead. */
   readonly secretDigest: string;
   readonly timeMs: number;
   /** Each kind of request has its own codec for the answer. */

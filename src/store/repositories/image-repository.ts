@@ -58,7 +58,7 @@ export interface TemplateRequest {
 
 export interface WriteOptions extends CallOptions {
   /** Whether other content under the name of an image becomes its new version. Default: it is refused. */
-  readonly versions?: "supported" | "unsupported";
+  readonly allowsNewVersion?: boolean;
   /** A new version remembers the one that it replaces: see `ImageManifest.replacedDigest`. Default false. */
   readonly isForApply?: boolean;
 }
@@ -121,7 +121,7 @@ export function createImageRepository(store: KeyValueStore, withinQuota = withou
       const existing = await readRecord(store, key, imageCodec, options);
       isNew = existing?.value.digest !== image.digest;
       const earlier = isNew && existing ? await readEarlier(store, qualifiedName(image), options) : [];
-      if (isNew && existing) requireReplaceable(existing.value, image, earlier, options?.versions);
+      if (isNew && existing) requireReplaceable(existing.value, image, earlier, options?.allowsNewVersion === true);
       const { stored, success, usage } = planImageWrite(settled(image), existing?.value, earlier, options);
       const transaction = once(stored, { compare: [unchanged(key, existing), ...compare], success });
       return withinQuota(
@@ -376,7 +376,7 @@ function requireReplaceable(
   existing: ImageManifest,
   wanted: ImageManifest,
   earlier: readonly ImageManifest[],
-  versions: WriteOptions["versions"],
+  allowsNewVersion: boolean,
 ): void {
   const what = existing.project === SHARED ? "a shared image" : "an image";
   const refuse = (hint: string): BlixardError =>
@@ -385,11 +385,8 @@ function requireReplaceable(
       hint,
     });
   // A VM cannot get another template later.
-  if (versions === undefined || existing.guest !== undefined || wanted.guest !== undefined) {
+  if (!allowsNewVersion || existing.guest !== undefined || wanted.guest !== undefined) {
     throw refuse("Choose another name, or delete the image first.");
-  }
-  if (versions === "unsupported") {
-    throw refuse("Choose another name. An image gets new versions when no node has Blixard 0.1.0 any more.");
   }
   if (earlier.filter(({ digest }) => digest !== wanted.digest).length >= MAXIMUM_EARLIER_VERSIONS) {
     throw refuse(

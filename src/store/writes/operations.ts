@@ -38,8 +38,6 @@ export interface Operation {
   readonly project?: string | undefined;
   /** Result of `digestRequest`. Distinguishes a retry from another request with the same ID. */
   readonly requestDigest: string;
-  /** The request contains a secret, so its digest is one too. */
-  readonly hasSecret?: boolean;
   readonly timeMs: number;
 }
 
@@ -71,13 +69,15 @@ export function settleOnce<Answer extends object>(
   attempt: (once: Once<Answer>) => Promise<TransactionResult>,
 ): Promise<Answered<Answer>> {
   const key = keyOf(operation);
-  const digests = operation.hasSecret
-    ? { requestDigest: "", secretDigest: operation.requestDigest }
-    : { secretDigest: "" };
   let recorded: Answer;
   const once: Once<Answer> = (answer, { compare, success, failure = [] }) => {
     recorded = answer;
-    const record = putRecord(key, operationCodec, { ...operation, ...digests, what, answer: codec.encode(answer) });
+    const record = putRecord(key, operationCodec, {
+      ...operation,
+      secretDigest: "",
+      what,
+      answer: codec.encode(answer),
+    });
     return { compare: [absent(key), ...compare], success: [...success, record], failure };
   };
 

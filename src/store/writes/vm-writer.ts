@@ -44,9 +44,7 @@ export interface WriterOptions extends CachedStore {
 
 function withFormerNetwork(view: StoreView, before: VmIntent | undefined, next: VmIntent): VmIntent {
   const vm = before && view.vm(before.id);
-  // A node of release 0.1.0 lacks this, and would start the next guest at the former address.
-  const nodeWaits = view.node(vm?.placement?.nodeId ?? "")?.judgesSilence === true;
-  const formerNetwork = vm && planFormerNetwork({ ...vm, intent: before }, next, nodeWaits);
+  const formerNetwork = vm && planFormerNetwork({ ...vm, intent: before }, next);
   return formerNetwork === next.formerNetwork ? next : { ...next, formerNetwork };
 }
 

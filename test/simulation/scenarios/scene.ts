@@ -39,10 +39,7 @@ import type { SimulatedMachine } from "../world/machine.ts";
 import { STORE } from "../world/remote-store.ts";
 import { type Hypervisor, withHardware } from "./hardware.ts";
 
-interface SceneOptions extends Pick<
-  ClusterOptions,
-  "servers" | "scheduler" | "store" | "reportsBrokenWatches"
-> {
+interface SceneOptions extends Pick<ClusterOptions, "servers" | "scheduler" | "store" | "reportsBrokenWatches"> {
   /** Default: 3. */
   readonly nodes?: number;
   /** Only so many machines have started. A story lets the others join. Default: all. */

@@ -1,13 +1,7 @@
 /** Both ends of the call by which the leader learns of the problems that only the nodes know. */
-import { create } from "@bufbuild/protobuf";
 import type { ServiceImpl } from "@connectrpc/connect";
 import type { NodeChecks } from "#control/problems/find-reported-problems.ts";
-import {
-  type CheckNodeResponse,
-  CheckNodeResponseSchema,
-  NodeProblemService,
-} from "#gen/api/blixard/node/v1/problem_pb.ts";
-import { toBlixardError } from "#base/errors.ts";
+import { type CheckNodeResponse, NodeProblemService } from "#gen/api/blixard/node/v1/problem_pb.ts";
 import { formatDuration } from "#base/quantity.ts";
 import { withDeadline } from "#base/waiting.ts";
 import { compareClocks, WRONG_CLOCK_MS } from "#model/cluster/node-link.ts";
@@ -43,7 +37,7 @@ export async function checkNodes(ports: ServerPorts, signal: AbortSignal): Promi
       nodeId === ports.nodeId
         ? localClient(NodeProblemService, createNodeProblemHandler(ports))
         : ports.nodeClient(NodeProblemService, nodeId);
-    answers.set(nodeId, withinLimits(await client.checkNode({}, options).catch(unlessUnknownCall)));
+    answers.set(nodeId, withinLimits(await client.checkNode({}, options)));
   });
   const [silentIds, unhealthyIds] = await Promise.all([asking, findUnhealthyMembers(ports, signal)]);
   const clocks = compareClocks(ports.nodeId, ports.nodeLinks());
@@ -53,12 +47,6 @@ export async function checkNodes(ports: ServerPorts, signal: AbortSignal): Promi
     ...(unhealthyIds.has(nodeId) ? ["It is a server, but its member of the store does not work"] : []),
   ];
   return { answers, measured: new Map(nodes.map(({ id }) => [id, measure(id)])) };
-}
-
-/** A node of release 0.1.0 does not have the call. */
-function unlessUnknownCall(error: unknown): CheckNodeResponse {
-  if (toBlixardError(error).code === "UNIMPLEMENTED") return create(CheckNodeResponseSchema);
-  throw error;
 }
 
 function describeClock(offsetMs: number): readonly string[] {

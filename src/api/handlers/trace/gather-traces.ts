@@ -108,11 +108,8 @@ export async function gatherList(ports: ServerPorts, asked: TraceQuery, signal: 
       const traceIds = idsOf?.(nodeId);
       if (traceIds?.length === 0) return;
       const answer = await client.findTraces({ ...request, traceIds: traceIds ?? [] }, options);
-      // A node of 0.1.0 ignores the IDs, and searches again.
       const isWanted = (trace: TraceSummary): boolean =>
-        traceIds?.includes(trace.traceId) !== false &&
-        isInProjects(query.projects, trace.project) &&
-        ages.hasTrace(trace);
+        isInProjects(query.projects, trace.project) && ages.hasTrace(trace);
       found.traces.push(...answer.traces.map(traceSummaryMapping.fromWire).filter(isWanted));
       found.copies.push(...answer.copies.map(traceSummaryMapping.fromWire).filter(isWanted));
       found.halves.push(...answer.halves.map(halfMapping.fromWire));
@@ -123,7 +120,7 @@ export async function gatherList(ports: ServerPorts, asked: TraceQuery, signal: 
     traces.sort((one, other) => rankOf(query.order, other) - rankOf(query.order, one)).slice(0, count);
 
   await ask();
-  // A node of 0.1.0 also ignores most filters.
+  // A node knows only its part of a trace, so the whole one may not match.
   const matching = joinSummaries(found.traces, found.copies).filter((trace) => isListed(query, trace));
   const wanted = new Set(best(matching, limit).map(({ traceId }) => traceId));
   const allPairs = await findPairs(

@@ -58,7 +58,6 @@ export const apply = defineCommand({
     const given = await readRequest(context, options);
     const restart = options.restart || given.impliesRestart === true;
     const header = { ...given.header, replaceRootDisk, deleteDisks, swapVolumes, restart, keepFailed };
-    await requireStoredApplies(context);
     const request = await readSources(context, given, "apply");
     await sendDeclaredMounts(context, request.tables);
     const first = await send(context, request, { ...header, onlyIfComplete: true });
@@ -92,30 +91,12 @@ export const prune = defineCommand({
   run: async (context, _arguments, options) => {
     const request = await readRequest(context, { ...options, prune: true });
     const header = { ...request.header, deleteDisks: options.deleteDisks, pruneAll: true };
-    await requireStoredApplies(context);
     await followApply(context, await send(context, request, header), { ...options, wait: true });
   },
 });
 
 function withoutPrune({ prune: _prune, ...others }: typeof fileOptions) {
   return others;
-}
-
-/**
- * A node of release 0.1.0 would ignore `after`, take a prune for an apply, and answer before anything works.
- * @throws BlixardError VERSION_UNSUPPORTED; errors of the connection
- */
-async function requireStoredApplies({ node }: CommandContext): Promise<void> {
-  await node.open();
-  try {
-    await node.client(ApplyService).listApplies({ allProjects: true });
-  } catch (error) {
-    // The apply itself waits for a node that restarts, and reports all other errors.
-    if (fromRpcError(error).code !== "UNIMPLEMENTED") return;
-    throw new BlixardError("VERSION_UNSUPPORTED", "the node runs release 0.1.0, which cannot carry out an apply", {
-      hint: "Nothing was changed. Upgrade the cluster, or use the command of its release.",
-    });
-  }
 }
 
 /** Sending the same request again joins the apply, so it does no harm. */

@@ -1,6 +1,5 @@
 /** Asks the cluster which files of a container image it has already, so that they are neither downloaded nor sent. */
 import { ImageFileRole, ImageService, type StoredImageFile } from "#gen/api/blixard/v1/image_pb.ts";
-import { fromRpcError } from "#wire/rpc-error.ts";
 import type { CommandContext } from "../../context.ts";
 import type { ContainerIdentity } from "../../registry/container-archive.ts";
 import { type ImportFile, joinDigests, sha256Of } from "./image-source.ts";
@@ -28,14 +27,7 @@ export async function findStoredFiles(
   const sums = known ?? (await Promise.all(bootFiles.map((file) => sha256Of(file, signal))));
   const sourceDigest = joinDigests([...(hasOwnKernel ? sums.map((sum) => `sha256:${sum}`) : []), digest]);
   const request = { name, sourceDigest, diffIds: [...diffIds], sha256: [...sums] };
-  const { files: stored } = await node
-    .client(ImageService)
-    .listReusableFiles(request)
-    .catch((error: unknown) => {
-      // A node of Blixard 0.1.0 gets everything.
-      if (fromRpcError(error).code === "UNIMPLEMENTED") return { files: [] };
-      throw error;
-    });
+  const { files: stored } = await node.client(ImageService).listReusableFiles(request);
   const layers = stored.filter(({ role }) => role === ImageFileRole.LAYERS);
   const boot = bootFiles.map((file, index) => {
     const found = stored.find(({ role, sha256 }) => role === file.role && sha256 === sums[index]);

@@ -50,7 +50,6 @@ import {
   notUndoable,
   planTakeover,
   requireRoom,
-  requireUpgradedServers,
   rewrite,
 } from "./plan-admission.ts";
 import { planNext } from "./plan-next.ts";
@@ -107,13 +106,12 @@ export function createApplyRequests(options: ApplyRequestOptions) {
     return { plan, record, changes: changes.slice(0, record?.apply.changeCount) };
   }
 
-  /** @throws BlixardError INVALID_ARGUMENT for the header, APPLY_IN_PROGRESS, VERSION_UNSUPPORTED, STORE_*. The plan has all others */
+  /** @throws BlixardError INVALID_ARGUMENT for the header, APPLY_IN_PROGRESS, STORE_*. The plan has all others */
   async function apply(given: ApplyInput, writers: Writers, signal: AbortSignal): Promise<Accepted> {
     const header = { ...given.header, deferPruning: true, onlyIfComplete: false };
     const input = { ...given, header };
     // The plan must see all that an earlier apply has written, also through another server.
     await catchUp(options, signal);
-    requireUpgradedServers(view());
     const plan = await diff(input, signal);
     const unstored = { plan, record: undefined, changes: [] };
     if (header.withdraw) {
@@ -159,7 +157,6 @@ export function createApplyRequests(options: ApplyRequestOptions) {
     // A repeated request must not undo its own undo.
     const id = idOf(JSON.stringify([describePrincipal(principal), request.project, operationId]));
     await catchUp(options, signal);
-    requireUpgradedServers(view());
     const repeated = view()
       .applies.values()
       .find(({ value }) => value.apply.id === id || value.undoneBy === id);

@@ -5,7 +5,7 @@ import { ApplyHeaderSchema, ApplySchema, ApplyState } from "#gen/api/blixard/v1/
 import { ApplyRecordSchema } from "#gen/store/blixard/store/v1/apply_pb.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { StoredApply } from "#store/records/apply-record.ts";
-import { requireRoom, requireUpgradedServers } from "./plan-admission.ts";
+import { requireRoom } from "./plan-admission.ts";
 
 function anApply(id: string, project: string, declaredBytes = 1, set = id): StoredApply {
   return {
@@ -32,16 +32,4 @@ test("the declarations of a project's applies have 64 MiB together", () => {
   const view = viewWith(anApply("old", "shop", 60 * 2 ** 20));
   requireRoom(view, anApply("new", "shop", 4 * 2 ** 20));
   assert.throws(() => requireRoom(view, anApply("new", "shop", 5 * 2 ** 20)), REFUSED);
-});
-
-test("an apply is refused while a server that could lead runs release 0.1.0", () => {
-  const upgraded = { id: "node-1", server: true, alive: true, judgesSilence: true };
-  const check = (other: object) => () =>
-    requireUpgradedServers({
-      nodes: () => [upgraded, { ...upgraded, id: "node-2", ...other }],
-    } as unknown as StoreView);
-  assert.throws(check({ judgesSilence: undefined }), { code: "VERSION_UNSUPPORTED", message: /server node-2/ });
-  for (const other of [{ server: false }, { alive: false }, { removed: true }])
-    assert.doesNotThrow(check({ judgesSilence: undefined, ...other }));
-  assert.doesNotThrow(check({}));
 });

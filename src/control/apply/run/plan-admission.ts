@@ -37,24 +37,6 @@ export function findTwin(view: StoreView, record: StoredApply): StoredApply | un
   );
 }
 
-/**
- * A leader of release 0.1.0 would never begin the apply, and its successor would do so when nobody expects it any more.
- * @throws BlixardError VERSION_UNSUPPORTED
- */
-export function requireUpgradedServers(view: Pick<StoreView, "nodes">): void {
-  const servers = view.nodes().filter(({ server, alive, removed }) => server && alive && !removed);
-  const old = servers.find(({ judgesSilence }) => judgesSilence !== true);
-  // This server is upgraded, so if none seems to be, it has yet to register again.
-  if (old === undefined || !servers.some(({ judgesSilence }) => judgesSilence)) return;
-  throw new BlixardError(
-    "VERSION_UNSUPPORTED",
-    `server ${old.id} runs release 0.1.0, which cannot carry out an apply`,
-    {
-      hint: "Nothing was changed. Upgrade all servers, and run the command again.",
-    },
-  );
-}
-
 /** @throws BlixardError TOO_MANY_REQUESTS */
 export function requireRoom(view: StoreView, record: StoredApply): void {
   const replaced = findPredecessors(view, record);

@@ -3,7 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import { type NetworkPeer, type Publication, PublicationSchema } from "#gen/api/blixard/node/v1/network_pb.ts";
 import { withNetworkOfGuest } from "#model/network/former-network.ts";
 import { NETWORK_MTU } from "#model/network/mtu.ts";
-import type { NetworkService, PrivateNetwork, TunnelEndpoint } from "#model/network/network.ts";
+import type { NetworkService, PrivateNetwork } from "#model/network/network.ts";
 import {
   findPortForOwnNetwork,
   offersOwnNetworks,
@@ -99,16 +99,8 @@ function planOwnNetwork(vm: Vm, view: KindView) {
     tunnelId: ownTunnelIdOf(port),
     egress: network.egress,
     egressRanges: [...egressRangesOf(network)],
-    isEncrypted: !isLeftPlain(present),
+    isEncrypted: true,
   };
-}
-
-/**
- * The ports of a VM must go on while its node waits for the upgrade from 0.1.0 that brings wireguard-go. The scheduler
- * gives such a node no further VM with such ports.
- */
-function isLeftPlain(tunnel: TunnelEndpoint | undefined): boolean {
-  return tunnel !== undefined && tunnel.wireGuard === undefined && tunnel.mtuBytes === undefined;
 }
 
 // --- On a node

@@ -4,7 +4,6 @@ import { rangeText, readRange } from "#model/address-range.ts";
 import { describe, invalid } from "#model/names.ts";
 import { parseHostName, parseRoutePath, readHostName } from "#model/network/host-name.ts";
 import { flagField, textField, wordsField } from "#model/vm/vm-field-kinds.ts";
-import type { KindView } from "../../kind.ts";
 
 /** The claims of all names must fit into one transaction. */
 export const MAXIMUM_ALIASES = 10;
@@ -74,20 +73,6 @@ export function normalizeOptions(spec: RouteSpec): RouteSpec {
   else if (spec.service === "")
     throw invalid("spec.service", "a value is required", "Name the service whose VMs get the requests, or a redirect.");
   return normalized;
-}
-
-/** A node of 0.1.0 would ignore these settings. @throws BlixardError INVALID_ARGUMENT */
-export function requireUpgradedNodes(spec: RouteSpec, view: Pick<KindView, "nodes">): void {
-  const used = optionNames.find((name) => (typeof spec[name] === "boolean" ? spec[name] : spec[name].length > 0));
-  if (used === undefined) return;
-  const old = view.nodes().find(({ removed, version }) => !removed && version.startsWith("0.1."));
-  if (old === undefined) return;
-  const problem = `node ${old.id} has version ${old.version}, which would ignore this setting`;
-  throw invalid(
-    `spec.${used}`,
-    problem,
-    "Upgrade or remove all such nodes first. `blixard node list` shows their versions.",
-  );
 }
 
 function parseRange(text: string, field: string): string {

@@ -18,7 +18,7 @@ import { findNetwork, objectsIn, useOfNetwork } from "./network.ts";
 import { objectNotFound } from "../../object-errors.ts";
 import { claimOfFloatingAddress, claimOfHost, claimOfListener } from "../ingress-claims.ts";
 import { asServedIn, planFormer } from "./route-move.ts";
-import { hostsOf, normalizeOptions, optionFields, optionNames, requireUpgradedNodes } from "./route-options.ts";
+import { hostsOf, normalizeOptions, optionFields, optionNames } from "./route-options.ts";
 import { ruleKind, ruleOf } from "./rule.ts";
 import {
   claimOfServicePort,
@@ -145,7 +145,6 @@ export const routeKind: Kind<Route> = defineKind({
   ],
   validate(route, view) {
     const { metadata, spec } = route;
-    requireUpgradedNodes(spec, view);
     if (spec.disabled) return;
     requireCoverage(route, view);
     if (spec.redirect !== "") return;

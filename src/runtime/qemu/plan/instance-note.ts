@@ -1,6 +1,5 @@
 /** Data about an instance that the guardian stores for the next daemon. */
 import type { GroupLimits, GuestReport } from "#guardian/protocol.ts";
-import { withWidthOfHost } from "#model/cluster/address-width.ts";
 import type { SavedMachine } from "#model/image/image.ts";
 import type { PublishedPort } from "#model/vm/vm-network.ts";
 import type { QemuPlan } from "./qemu-plan.ts";
@@ -59,12 +58,4 @@ export interface InstanceMachine {
 /** The guardian returns the note as the daemon gave it. */
 export function noteOf({ metadata }: Pick<GuestReport, "metadata">): InstanceNote {
   return metadata as InstanceNote;
-}
-
-/** Returns the note of a guest that runs on this host, with the width of its addresses even if version 0.1 started it. */
-export function withRecordedWidth(note: InstanceNote, hostBits: number | undefined): InstanceNote {
-  const { machine, memoryBytes } = note;
-  const saved = withWidthOfHost(machine.saved, hostBits, memoryBytes);
-  if (saved === machine.saved) return note;
-  return { ...note, machine: { ...machine, saved, plan: { ...machine.plan, addressBits: saved.addressBits } } };
 }

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { type Processor, TCG_CPU } from "#model/cluster/processor.ts";
-import { anInstanceNote } from "#test/support/instance-note.ts";
 import { intel, milan, naples, processorWith, rome } from "#test/support/processors.ts";
 import {
   type BareMachine,
@@ -11,8 +10,6 @@ import {
   planBootMachine,
   planContinuedMachine,
 } from "./machine-compatibility.ts";
-import { withRecordedWidth } from "./instance-note.ts";
-import { planQemuArguments } from "./qemu-arguments.ts";
 
 const GIB = 1024 ** 3;
 const emulating = (more: Partial<MachineHost["capabilities"]> = {}): MachineHost => ({
@@ -135,15 +132,5 @@ describe("the width of a guest's addresses", () => {
     assert.deepEqual(findDifferences({ ...bootOn(hostWith(46)), addressBits: undefined }, hostWith(46)), [
       "version 0.1 did not record the width of the guest's addresses",
     ]);
-  });
-
-  it("is that of its host for a running guest of version 0.1, and reaches QEMU as a limit", () => {
-    const hardware = { accelerator: "kvm", machineType: "microvm", cpu: "EPYC-v2" } as const;
-    const { machine, ...rest } = anInstanceNote();
-    const earlier = { ...machine, plan: { ...machine.plan, ...hardware }, saved: { ...machine.saved, ...hardware } };
-    const adopted = withRecordedWidth({ ...rest, machine: earlier }, 46);
-    assert.equal(adopted.machine.saved.addressBits, 46);
-    assert.ok(planQemuArguments(adopted.machine.plan).includes("EPYC-v2,host-phys-bits=on,host-phys-bits-limit=46"));
-    assert.equal(withRecordedWidth(adopted, 52).machine.saved.addressBits, 46);
   });
 });

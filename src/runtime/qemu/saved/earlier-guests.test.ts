@@ -41,7 +41,7 @@ test("a template of version 0.1 continues if all nodes have one width, and other
   assert.equal(await findResumeSource(cloned, directory, host, signal), undefined);
 });
 
-test("a guest that arrives from a node of version 0.1 is refused", async () => {
+test("a guest that arrives without a recorded width is refused", async () => {
   await assert.rejects(
     findResumeSource({ ...request, arriving: { machine, bootMs: 1 } }, await newDirectory(), host, signal),
     /did not record the width/,

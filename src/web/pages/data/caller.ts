@@ -1,6 +1,5 @@
 /** Who uses the console. The pages offer only the calls that the cluster accepts from this person, by the API's own rules. */
 import type { DescMethod } from "@bufbuild/protobuf";
-import { Code, ConnectError } from "@connectrpc/connect";
 import { createContext } from "preact";
 import { useContext } from "preact/hooks";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
@@ -16,8 +15,6 @@ const INTERVAL_MS = 15_000;
 export interface Caller {
   readonly principal: Principal;
   readonly clusterHasOneNode: boolean;
-  /** A node of version 0.1 does not say who calls. Everything is then offered, and the node decides. */
-  readonly isGuessed?: boolean;
 }
 
 export const UNKNOWN_CALLER: Caller = { principal: { kind: "anonymous" }, clusterHasOneNode: false };
@@ -26,15 +23,10 @@ export const CallerContext = createContext(UNKNOWN_CALLER);
 export function useLoadedCaller(): Loading<Caller> {
   return usePolled(
     async ({ access }, call): Promise<Caller> => {
-      try {
-        const { user: name, grants, clusterHasOneNode } = await access.getCaller({}, call);
-        const isUser = name !== "" && grants !== undefined;
-        const principal: Principal = isUser ? { kind: "user", name, ...grantsFromMessage(grants) } : { kind: "owner" };
-        return { principal, clusterHasOneNode };
-      } catch (error) {
-        if (ConnectError.from(error).code !== Code.Unimplemented) throw error;
-        return { principal: { kind: "owner" }, clusterHasOneNode: false, isGuessed: true };
-      }
+      const { user: name, grants, clusterHasOneNode } = await access.getCaller({}, call);
+      const isUser = name !== "" && grants !== undefined;
+      const principal: Principal = isUser ? { kind: "user", name, ...grantsFromMessage(grants) } : { kind: "owner" };
+      return { principal, clusterHasOneNode };
     },
     { intervalMs: INTERVAL_MS },
   );

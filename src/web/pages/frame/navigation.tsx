@@ -98,8 +98,8 @@ export function Navigation({ address }: { readonly address: Address }) {
 }
 
 function CallerName() {
-  const { principal, isGuessed = false } = useCaller();
-  if (isGuessed || principal.kind === "anonymous") return null;
+  const { principal } = useCaller();
+  if (principal.kind === "anonymous") return null;
   const [name, roles] =
     principal.kind === "user" ? [principal.name, describeGrants(principal)] : ["the node's owner", "admin"];
   return (
