@@ -9,6 +9,7 @@ import { dirname, join, resolve } from "node:path";
 import { test } from "node:test";
 import { NodeService, NodeState } from "#gen/api/blixard/v1/node_pb.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
+import { buildEarlierRelease } from "#test/support/earlier-release.ts";
 import { buildNextRelease } from "#test/support/next-release.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { hypervisorsOf } from "./support/hypervisors.ts";
@@ -19,8 +20,12 @@ const GUEST = ["--image", "demo", "--memory", "128MiB", "--wait"];
 /** While one of the two remaining servers restarts, there is no majority. On a busy machine, that ends other guests. */
 const PATIENT_GUEST = ["--on-node-loss", "hold", ...GUEST];
 
-test("nodes are upgraded one by one without restarting guests, although one machine is off", (context) =>
-  withCluster(context, { nodes: 3, driver: "qemu" }, async (cluster) => {
+test("nodes are upgraded one by one without restarting guests, although one machine is off", async (context) => {
+  await using earlier = await buildEarlierRelease();
+  async function prepare({ node }: ClusterMachine): Promise<void> {
+    node.launcher = earlier.launcher;
+  }
+  await withCluster(context, { nodes: 3, driver: "qemu", prepare }, async (cluster) => {
     await using next = await buildNextRelease();
     const [first, second, third] = cluster.machines as [ClusterMachine, ClusterMachine, ClusterMachine];
     await importDemoImage(first.node);
@@ -63,7 +68,8 @@ test("nodes are upgraded one by one without restarting guests, although one mach
         guest,
         "the same process runs",
       );
-  }));
+  });
+});
 
 /** The steps of docs/how-to/operate.md. */
 async function upgrade({ node }: ClusterMachine, launcher: string): Promise<void> {

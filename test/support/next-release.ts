@@ -1,7 +1,8 @@
-/** Simulates the next release of Blixard: the same program with the next minor version. */
+/** Simulates the next release of Blixard: this program, with the minor version after that of the last release. */
 import { cp, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
+import { OLDEST_RELEASE } from "#model/cluster/rolling-upgrade.ts";
 import { buildBundle } from "../../scripts/build.ts";
 
 const REPOSITORY = resolve(import.meta.dirname, "../..");
@@ -15,7 +16,7 @@ export interface NextRelease extends AsyncDisposable {
 export async function buildNextRelease(): Promise<NextRelease> {
   const directory = await mkdtemp(join(tmpdir(), "blixard-next-"));
   const manifest = JSON.parse(await readFile(join(REPOSITORY, "package.json"), "utf8")) as { version: string };
-  const [major, minor] = manifest.version.split(".").map(Number);
+  const [major, minor] = OLDEST_RELEASE.split(".").map(Number);
   const version = `${major}.${(minor ?? 0) + 1}.0`;
   const launcher = join(directory, "bin/blixard");
   await mkdir(dirname(launcher));

@@ -1,13 +1,12 @@
 /** The Debian package from which `cluster/upgrade.test.ts` upgrades. The commit's own scripts build it, once. */
 import { join } from "node:path";
 import { buildInCache } from "#test/support/debian-tree.ts";
+import { EARLIER_RELEASE } from "#test/support/earlier-release.ts";
 import { tryCommand } from "../../../scripts/setup/run-command.mjs";
 import { repositoryDir } from "../../../scripts/test/repository.ts";
 
-/** The commit or the tag of the last release, which is 0.1.0. */
-const EARLIER_RELEASE = "1ed88ff1";
 /** Only the earlier package depends on these. Hosts get them with their disk, because they reach no registry. */
-export const EARLIER_DEPENDENCIES: readonly string[] = ["umoci"];
+export const EARLIER_DEPENDENCIES: readonly string[] = [];
 
 const BUILD = String.raw`
 mkdir source

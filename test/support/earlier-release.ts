@@ -1,4 +1,4 @@
-/** Builds release 0.1.0 from the history of this repository. */
+/** Builds the last release from the history of this repository. */
 import { execFile } from "node:child_process";
 import { mkdtemp, rm, symlink } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -6,13 +6,14 @@ import { join, resolve } from "node:path";
 import { promisify } from "node:util";
 
 const REPOSITORY = resolve(import.meta.dirname, "../..");
-const COMMIT = "1ed88ff1";
+/** The commit or the tag from which the tests of upgrades begin. Its version is `OLDEST_RELEASE`. */
+export const EARLIER_RELEASE = "dae4945a";
 const run = promisify(execFile);
 
-export async function buildFirstRelease(): Promise<AsyncDisposable & { readonly launcher: string }> {
-  const directory = await mkdtemp(join(tmpdir(), "blixard-first-"));
+export async function buildEarlierRelease(): Promise<AsyncDisposable & { readonly launcher: string }> {
+  const directory = await mkdtemp(join(tmpdir(), "blixard-earlier-"));
   const archive = join(directory, "source.tar");
-  await run("git", ["archive", "--output", archive, COMMIT], { cwd: REPOSITORY });
+  await run("git", ["archive", "--output", archive, EARLIER_RELEASE], { cwd: REPOSITORY });
   await run("tar", ["--extract", "--file", archive], { cwd: directory });
   await symlink(join(REPOSITORY, "node_modules"), join(directory, "node_modules"));
   await run(process.execPath, ["scripts/build.ts"], { cwd: directory });

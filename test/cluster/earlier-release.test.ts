@@ -1,25 +1,22 @@
-/** Nodes of release 0.1.0 work beside those of this commit, and are upgraded under load. */
+/** Nodes of the last release work beside those of this commit, and are upgraded under load. */
 import assert from "node:assert/strict";
-import { join, resolve } from "node:path";
+import { resolve } from "node:path";
 import { test } from "node:test";
 import { VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
 import { startEdgeClient } from "#test/support/edge-client.ts";
-import { buildFirstRelease } from "#test/support/first-release.ts";
+import { buildEarlierRelease } from "#test/support/earlier-release.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { awaitWrites, createWriter, expectAllWrites, findGuest } from "./support/copied-writer.ts";
-import type { MachineNetwork } from "./support/machine-network.ts";
 import { type ClusterMachine, type TestCluster, withCluster } from "./support/test-cluster.ts";
 
 const LAUNCHER = resolve(import.meta.dirname, "../../bin/blixard");
 const HOST = "shop.example.com";
 
-test("a cluster of 0.1.0 loses no request in its upgrade, and no write in failovers between the releases", async (context) => {
-  await using old = await buildFirstRelease();
-  async function prepare({ node, number }: ClusterMachine, network: MachineNetwork): Promise<void> {
+test("a cluster of the last release loses no request in its upgrade, and no write in failovers between the releases", async (context) => {
+  await using old = await buildEarlierRelease();
+  async function prepare({ node }: ClusterMachine): Promise<void> {
     node.launcher = old.launcher;
-    // The upgrade fills a segment of etcd's log, to erase plain records, so the member needs room for a third one.
-    await network.run(number, "mount", "-o", "remount,size=320m", join(node.dataDirectory, "etcd"));
   }
   await withCluster(context, { nodes: 3, driver: "qemu", prepare }, async (cluster) => {
     const { node } = cluster.machine(1);
@@ -37,9 +34,9 @@ test("a cluster of 0.1.0 loses no request in its upgrade, and no write in failov
     // A new copy begins only on a node of the VM's release. So the VM goes round: to its keeper, the third, and back.
     const first = await findGuest(cluster);
     await upgrade(cluster, first.own);
-    await failOver(cluster, "to 0.1.0");
+    await failOver(cluster, "to the last release");
     await upgrade(cluster, first.third);
-    await failOver(cluster, "from 0.1.0");
+    await failOver(cluster, "from the last release");
     await upgrade(cluster, first.keeper);
     await failOver(cluster, "after the upgrade");
   });
