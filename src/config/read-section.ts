@@ -144,7 +144,14 @@ interface Expansion {
 }
 
 /** Replaces `${env:NAME}` and `${file:PATH}`. `$$` escapes them. */
-function expandText(text: string, { environment, readSubstitute, baseDirectory }: ReadSectionOptions): Expansion {
+export function expandText(
+  text: string,
+  {
+    environment,
+    readSubstitute,
+    baseDirectory,
+  }: Pick<ReadSectionOptions, "environment" | "readSubstitute" | "baseDirectory">,
+): Expansion {
   let count = 0;
   let failure: string | undefined;
   const result = text.replaceAll(SUBSTITUTION, (whole, escape: string, kind: string, name: string) => {

@@ -125,9 +125,10 @@ function superviseGuest(child: ChildHandle, output: ConsoleOutput, options: Star
     if (stream !== undefined) channels.set(name, createGuestChannel(stream));
   }
   if (child.stdin === undefined) throw new BlixardError("INTERNAL", "the guest's console does not accept input");
-  const mask = command.secrets && new SecretMask(decodeSecrets(command.secrets));
-  const masked = mask ? { ...output, blocks: maskConsole(output.blocks, mask, options.clock) } : output;
-  const tailOf = (channel: GuestChannel): string => (mask ? maskChannelTail(channel.tail(), mask) : channel.tail());
+  const mask = new SecretMask(decodeSecrets(command.secrets ?? {}), command.hiddenWords);
+  const masked = mask.isEmpty ? output : { ...output, blocks: maskConsole(output.blocks, mask, options.clock) };
+  const tailOf = (channel: GuestChannel): string =>
+    mask.isEmpty ? channel.tail() : maskChannelTail(channel.tail(), mask);
   const serial = hub.attachGuest(command.instanceId, masked, child.stdin);
   let reason: ExitReason = "";
   let isFrozen = false;

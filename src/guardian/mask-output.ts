@@ -1,4 +1,4 @@
-/** Removes a guest's secrets from its output, before any of it is written to a file. */
+/** Removes a guest's secrets and credentials from its output, before any of it is written to a file. */
 import type { Clock } from "#base/clock.ts";
 import { atMost } from "#base/waiting.ts";
 import { LONGEST_PIECE_BYTES, type SecretMask } from "#model/secret/secret-mask.ts";

@@ -1,4 +1,5 @@
 /** Checks and limits every field of a request to the guardian. */
+import { MAXIMUM_WORDS } from "#model/secret/word-search.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { GuestLease, NodeLease } from "#model/cluster/guest-lease.ts";
 import type { Jail } from "#process/spawn.ts";
@@ -119,6 +120,11 @@ function parseGuestCommand(value: JsonObject): GuestCommand {
     ...(value["lease"] !== undefined && { lease: parseLease(value["lease"]) }),
     limits: value["limits"] === undefined ? undefined : parseLimits(value["limits"]),
     ...(value["secrets"] !== undefined && { secrets: parseSecrets(asObject(value["secrets"], "secrets")) }),
+    ...(value["hiddenWords"] !== undefined && {
+      hiddenWords: asList(value["hiddenWords"], "hiddenWords", MAXIMUM_WORDS).map((word) =>
+        asText(word, "hiddenWords"),
+      ),
+    }),
     metadata,
   };
 }

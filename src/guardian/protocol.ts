@@ -69,6 +69,8 @@ export interface GuestCommand {
   readonly limits?: GroupLimits | undefined;
   /** The guardian hides them in the guest's output, and keeps them in its memory for the next daemon. */
   readonly secrets?: EncodedSecrets | undefined;
+  /** The guardian hides these words only where they stand as a password. */
+  readonly hiddenWords?: readonly string[] | undefined;
   /** Metadata of the daemon, returned unchanged. At most 32 KiB as JSON. */
   readonly metadata: unknown;
 }

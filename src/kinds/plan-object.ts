@@ -25,6 +25,7 @@ import { objectChanged, objectInUse, objectNameTaken, objectNotFound } from "./o
 import { resolveReferences, withReferences } from "./secret-references.ts";
 import { buildSpec, changedFields, type FieldValue, isSet, parseSpec, readField } from "./spec.ts";
 import { changedVmFields, MAXIMUM_OWNER_NAME_LENGTH, mergeVmSettings, namesStartSetting, vmOf } from "./vm-settings.ts";
+import { hasNewMarks } from "#model/secret/credential-marks.ts";
 import { hasSameAfter } from "#model/after.ts";
 
 export interface ObjectTarget {
@@ -127,6 +128,7 @@ export function planUpdate<T extends KindMessage>(
     hasSameContent(metadata.labels, labels) &&
     hasSameContent(metadata.secretReferences, secretReferences) &&
     hasSameAfter(metadata.valueSources, valueSources) &&
+    !hasNewMarks(vmOf(before.spec), vmOf(spec)) &&
     appliedFrom === metadata.appliedFrom;
   // The same settings can have another result than last time, for example after a failed release.
   const restatesVm = kind.vm !== undefined && (changes.replace === true || namesStartSetting(changes.spec));

@@ -35,6 +35,7 @@ import { vmSpecFromMessage, vmSpecInputFromMessage, vmSpecToMessage } from "#wir
 import type { FixedVmFields, Kind, KindView, ObjectOf, PinnedVm, Use } from "./kind.ts";
 import { useOfSecret } from "./declared/secret/secret.ts";
 import { pinSecrets } from "./declared/secret/vm-secrets.ts";
+import { carryMarks, parseCredentialMarks } from "#model/secret/credential-marks.ts";
 import { withoutItemsOfRemoved } from "#model/vm/vm-programs.ts";
 import { pinPrograms } from "#model/image/program-images.ts";
 import { requireArchives } from "#model/image/file-archives.ts";
@@ -80,7 +81,10 @@ export function templateOf(spec: Message | undefined): string {
 export function readGivenVm(vm: VmSpecMessage | undefined): GivenVm {
   const input = vmSpecInputFromMessage(vm);
   const given = vmFieldEntries.filter(([name]) => !isAbsent(input, name));
-  return Object.fromEntries(given.map(([name, { parse }]) => [name, parse(input[name], pathOfField(name))]));
+  return {
+    ...Object.fromEntries(given.map(([name, { parse }]) => [name, parse(input[name], pathOfField(name))])),
+    ...parseCredentialMarks(input.credentialMarks, "spec.vm.credentialMarks"),
+  };
 }
 
 /** Returns `spec.vm` in its canonical form. @throws BlixardError INVALID_ARGUMENT */
@@ -159,8 +163,8 @@ export function mergeVmSettings(current: Message, changes: Message | undefined, 
     return [name, name === "secrets" ? Object.fromEntries(items) : [...items.values()]];
   });
   const [unknown] = unused;
-  if (unknown === undefined)
-    return vmSpecToMessage(withoutItemsOfRemoved(before, Object.fromEntries(merged) as GivenVm));
+  const after = withoutItemsOfRemoved(before, Object.fromEntries(merged) as GivenVm);
+  if (unknown === undefined) return vmSpecToMessage({ ...after, ...carryMarks(after, before, given) });
   throw invalid("resetFields", `there is no setting ${describe(unknown)}`, "Remove only what the object has.");
 }
 

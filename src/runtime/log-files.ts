@@ -2,6 +2,7 @@
 import type { Clock } from "#base/clock.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import { createSetBackMarker, encodeOutput, encodeRecords } from "#model/log/log-frames.ts";
+import type { SecretMask } from "#model/secret/secret-mask.ts";
 import { type StoredLogFile, vmLogLimits } from "#model/vm/vm-log.ts";
 
 /** The records of one write have at most this size together, so that they fit into a request to the guardian. */
@@ -27,6 +28,8 @@ export interface LogFiles {
 export interface MemoryLogFiles extends LogFiles {
   /** A guest writes. Output beyond the limit is dropped. */
   write(vmId: string, text: string): void;
+  /** What guests write from now on passes through this mask, as it does in a guardian. */
+  setMask(vmId: string, mask: SecretMask): void;
   removeOwn(vmId: string): void;
 }
 
@@ -36,6 +39,7 @@ export function createMemoryLogFiles(clock: Pick<Clock, "now">): MemoryLogFiles 
   const folders = new Map<string, Map<string, Uint8Array>>();
   const contentOf = (vmId: string, name: string): Uint8Array => folders.get(vmId)?.get(name) ?? new Uint8Array();
   const markers = new Map<string, (frames: Buffer) => Buffer>();
+  const masks = new Map<string, SecretMask>();
   let written = Promise.withResolvers<void>();
 
   function append(vmId: string, name: string, data: Uint8Array): void {
@@ -73,11 +77,14 @@ export function createMemoryLogFiles(clock: Pick<Clock, "now">): MemoryLogFiles 
         offset += data.length;
       }
     },
-    write: (vmId, text) => write(vmId, encodeOutput(clock.now(), Buffer.from(text))),
+    write: (vmId, text) =>
+      write(vmId, encodeOutput(clock.now(), Buffer.from(masks.get(vmId)?.applyToText(text) ?? text))),
+    setMask: (vmId, mask) => void masks.set(vmId, mask),
     writeRecords: async (vmId, records) => write(vmId, encodeRecords(clock.now(), records)),
     removeOwn(vmId) {
       remove(vmId, OWN);
       markers.delete(vmId);
+      masks.delete(vmId);
     },
   };
 }

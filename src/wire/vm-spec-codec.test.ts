@@ -23,5 +23,5 @@ test("a missing field of a spec has its default", () => {
 test("messages have exactly the fields of a VM", () => {
   const wire = VmSpecSchema.fields.map((field) => field.localName);
   const table = vmFieldEntries.map(([name]) => requestFieldName(name));
-  assert.deepEqual(wire.toSorted(), table.toSorted());
+  assert.deepEqual(wire.toSorted(), [...table, "credentialMarks"].toSorted());
 });

@@ -6,6 +6,7 @@ import { create, type DescField } from "@bufbuild/protobuf";
 import { base64Decode, base64Encode } from "@bufbuild/protobuf/wire";
 import { type Duration, durationFromMs, durationMs } from "@bufbuild/protobuf/wkt";
 import {
+  CredentialMarkSchema,
   type Disk as DiskMessage,
   DiskSchema,
   type FileMount as FileMountMessage,
@@ -17,6 +18,7 @@ import {
   VmProgramSchema,
   VmSpecSchema,
 } from "#gen/api/blixard/v1/vm_pb.ts";
+import type { WithMarks } from "#model/secret/credential-marks.ts";
 import type { VmDisk, VmDiskInput } from "#model/vm/vm-disk.ts";
 import type { FileMount } from "#model/vm/vm-files.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
@@ -34,8 +36,11 @@ import type { Codec } from "./field-rules.ts";
 import { programFields, type VmProgram } from "#model/vm/vm-programs.ts";
 
 /** Encodes a spec for the API and the store. Absent fields have their defaults. */
-export function vmSpecToMessage(spec: { readonly [Name in VmFieldName]?: VmSpec[Name] | undefined }): VmSpecMessage {
+export function vmSpecToMessage(
+  spec: { readonly [Name in VmFieldName]?: VmSpec[Name] | undefined } & WithMarks,
+): VmSpecMessage {
   const message = create(VmSpecSchema);
+  message.credentialMarks = (spec.credentialMarks ?? []).map((mark) => create(CredentialMarkSchema, mark));
   writeFields(message, wireFields, spec);
   return restoreUnknown(spec, message);
 }
@@ -59,7 +64,8 @@ export function vmSpecToReply(spec: VmSpec): VmSpecMessage {
 export function vmSpecFromMessage(message: VmSpecMessage): VmSpec {
   const values = wireFields.map(({ name, property, fromMessage }) => [name, fromMessage(message[property])] as const);
   // The table determines both the type and the properties.
-  return keepUnknown(decideVmSpec(Object.fromEntries(values) as VmSpecValues, { imageHasDisk: false }), message);
+  const spec = { ...(Object.fromEntries(values) as VmSpecValues), ...marksOf(message) };
+  return keepUnknown(decideVmSpec(spec, { imageHasDisk: false }), message);
 }
 
 export const vmSpecCodec: Codec<VmSpec, VmSpecMessage> = { toWire: vmSpecToMessage, fromWire: vmSpecFromMessage };
@@ -67,7 +73,13 @@ export const vmSpecCodec: Codec<VmSpec, VmSpecMessage> = { toWire: vmSpecToMessa
 /** Decodes a request's spec for validation: absent fields stay absent, and unknown values stay invalid. */
 export function vmSpecInputFromMessage(message: VmSpecMessage | undefined): VmSpecInput {
   if (message === undefined) return {};
-  return Object.fromEntries(wireFields.map(({ name, property, toInput }) => [name, toInput(message[property])]));
+  const values = wireFields.map(({ name, property, toInput }) => [name, toInput(message[property])] as const);
+  return { ...Object.fromEntries(values), ...marksOf(message) };
+}
+
+function marksOf({ credentialMarks: marks }: VmSpecMessage): WithMarks {
+  if (marks.length === 0) return {};
+  return { credentialMarks: marks.map(({ text, offset, length }) => ({ text, offset, length })) };
 }
 
 interface Conversion {

@@ -5,6 +5,7 @@ import { chmod, mkdtemp, realpath, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Duplex } from "node:stream";
+import { SecretMask } from "#model/secret/secret-mask.ts";
 import { AgentLink, type AgentLinkOptions } from "#runtime/qemu/guest/agent-link.ts";
 import { anInstanceNote } from "./instance-note.ts";
 import { AgentPort, type AgentSession } from "#runtime/qemu/channel/agent-port.ts";
@@ -83,6 +84,7 @@ export function linkTo(stream: Duplex, options: Partial<AgentLinkOptions> = {}):
   const link = new AgentLink({
     vmId: "vm",
     note: anInstanceNote({ expectsAgent: true }),
+    secretMask: new SecretMask(options.secrets),
     ageSeconds: () => 1e9,
     clock: createSystemClock(),
     tasks: strictTasks(),

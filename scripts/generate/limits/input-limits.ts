@@ -48,6 +48,7 @@ import { logQueryLimits } from "#model/log/log-query.ts";
 import { MAXIMUM_LABEL_VALUE_LENGTH, MAXIMUM_LABELS, MAXIMUM_NAME_LENGTH } from "#model/names.ts";
 import { MAXIMUM_PATH_LENGTH } from "#model/network/host-name.ts";
 import { MAXIMUM_SERVICE_PORTS } from "#model/network/service-ports.ts";
+import { MAXIMUM_CREDENTIAL_MARKS } from "#model/secret/credential-marks.ts";
 import { MAXIMUM_SECRET_BYTES } from "#model/secret/secret-value.ts";
 import { MAXIMUM_VM_SECRET_BYTES, MAXIMUM_VM_SECRETS } from "#model/secret/vm-secrets.ts";
 import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
@@ -130,6 +131,7 @@ export const inputLimits: readonly Table[] = [
       ["programs, beside the main one", MAXIMUM_PROGRAMS],
       ["variables of all programs", MAXIMUM_VARIABLES],
       ["secrets", figures`${MAXIMUM_VM_SECRETS}, with ${size(MAXIMUM_VM_SECRET_BYTES)} together`],
+      ["marks of credentials", MAXIMUM_CREDENTIAL_MARKS],
       [
         "mounted files and folders",
         figures`${MAXIMUM_MOUNTS}, with ${size(MAXIMUM_MOUNTED_BYTES)} in ${MAXIMUM_MOUNTED_FILES} files together`,

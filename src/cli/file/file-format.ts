@@ -11,6 +11,7 @@ import { buildSpec, type FieldValue, isSet, readField } from "#kinds/spec.ts";
 import { templateFields } from "#model/image/template.ts";
 import { requestFieldName, vmFieldEntries } from "#model/vm/vm-fields.ts";
 import { MAXIMUM_PUBLISHED_PORTS, type VmNetwork } from "#model/vm/vm-network.ts";
+import type { WithMarks } from "#model/secret/credential-marks.ts";
 import { isAbsent, secretFields } from "#model/vm/vm-spec.ts";
 import { vmSpecFromMessage, vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { resolveSource } from "../registry/image-name.ts";
@@ -131,7 +132,12 @@ export function vmDraftOf(values: TableValues): VmDraft {
   }
   const plain = keysOfFields.map(({ name, own: [key] }) => [name, values[key?.name ?? ""]] as const);
   const named = network === undefined ? {} : networkOf(network);
-  return { ...Object.fromEntries(plain), network: { ...named, ports, egress, egressRanges, address, macAddress } };
+  const { credentialMarks }: WithMarks = values;
+  return {
+    ...Object.fromEntries(plain),
+    ...(credentialMarks && { credentialMarks }),
+    network: { ...named, ports, egress, egressRanges, address, macAddress },
+  };
 }
 
 function vmContentOf(values: TableValues) {
@@ -284,7 +290,7 @@ function formatOfKind(kind: Kind): TableFormat {
       ...(kind.name === volumeKind.name ? [volumeSourceKey] : []),
     ],
     toContent(values) {
-      const settings = vm && vmContentOf({ ...values, labels: undefined }).spec;
+      const settings = vm && vmContentOf({ ...values, labels: undefined, credentialMarks: undefined }).spec;
       const spec = buildSpec(kind, (field) => values[own.get(field)?.name ?? ""] as FieldValue, settings);
       const labels = (values["labels"] ?? {}) as Record<string, string>;
       return { case: "object", value: { kind: kind.name, labels, spec: toJson(kind.specSchema, spec) as JsonObject } };

@@ -6,7 +6,7 @@ import { type Declaration, DeclarationSchema } from "#gen/api/blixard/v1/apply_p
 import { BlixardError, messageWithHint, toBlixardError } from "#base/errors.ts";
 import type { Environment } from "#config/paths.ts";
 import { ConfigError, formatProblem, type Place, type Problem } from "#config/problem.ts";
-import { readTable } from "#config/read-section.ts";
+import { expandText, readTable } from "#config/read-section.ts";
 import { optional, type SectionKeys } from "#config/schema-types.ts";
 import { readSubstituteOrGzip, readTextFile } from "#config/text-files.ts";
 import { parseTomlDocument, type Position, type TomlNode, type TomlTable } from "#config/toml-document.ts";
@@ -16,7 +16,7 @@ import type { CommandContext } from "../context.ts";
 import { usageError } from "../usage-error.ts";
 import { readVmFileInput } from "../vm/vm-input.ts";
 import { type EnvFileContext, readEnvFiles, withEnvFiles } from "../vm/env-file.ts";
-import { fileKeys, type TableFormat, tableFormats, type TableValues } from "./file-format.ts";
+import { fileKeys, type TableFormat, tableFormats, type TableValues, vmDraftOf } from "./file-format.ts";
 import type { FileKey } from "./file-keys.ts";
 import { writtenVariables } from "./file-variables.ts";
 import { moveToProject } from "./move-to-project.ts";
@@ -25,6 +25,7 @@ import type { ProgramValues } from "./file-programs.ts";
 import { withPrograms } from "../vm/vm-draft.ts";
 import { forProgram } from "#model/program-names.ts";
 import { findHiddenTexts } from "./hidden-texts.ts";
+import { markCredentials } from "./mark-credentials.ts";
 
 /** One `[[table]]`. */
 export interface Table {
@@ -157,19 +158,26 @@ export function parseFile(file: string, text: string, shell: Environment, chosen
     const own = read(node, sections.get(format) ?? {}, `in [[${format.kind}]]`);
     if (problems.length > known) return [];
     try {
-      const values = withAllVariables(own, { directory: baseDirectory, environment, warn });
-      const { name = "", project = defaultProject ?? "", after = {} } = values as Partial<Declaration>;
-      const content = format.toContent(values, baseDirectory);
+      const unmarked = withAllVariables(own, { directory: baseDirectory, environment, warn });
       const variables = [...variablesOf(node, own), ...variablesOfPrograms(node, own)];
       const hiddenTexts = findHiddenTexts(node, format.keys);
+      const texts = writtenTextsOf(node, variables, hiddenTexts);
+      const expand = (text: string): string => expandText(text, { ...reading, environment }).text;
+      const marks = format.keys.some(({ name }) => name === "environment")
+        ? markCredentials(vmDraftOf(unmarked), { environment, expand, written: texts })
+        : {};
+      const values = { ...unmarked, ...marks };
+      const { name = "", project = defaultProject ?? "", after = {} } = values as Partial<Declaration>;
+      const content = format.toContent(values, baseDirectory);
       const declaration = create(DeclarationSchema, {
         name,
         project,
         content,
         after,
         file: basename(file),
-        secretReferences: secretReferencesOf(node, variables, hiddenTexts),
+        secretReferences: secretReferencesOf(texts),
         hiddenTexts: [...hiddenTexts.keys()],
+        credentialMarks: content.case === "object" ? [...(marks.credentialMarks ?? [])] : [],
         literalVariables: variables.filter(({ isLiteral }) => isLiteral).map((variable) => variable.name),
       });
       if (envFiles === undefined && variables.some(({ isLiteral }) => !isLiteral))
@@ -244,18 +252,22 @@ function at(file: string, position: Position): Place {
 }
 
 /** Returns only values that are one whole reference, because text around a reference may be a secret too. */
-function secretReferencesOf(
+function secretReferencesOf(texts: ReadonlyMap<string, string>): Record<string, string> {
+  return Object.fromEntries(texts.entries().filter(([, value]) => isSecretReference(value)));
+}
+
+/** Returns the user data, the variables and the commands with references, as the table has them. */
+function writtenTextsOf(
   table: TomlTable,
   variables: readonly Variable[],
   hiddenTexts: ReadonlyMap<string, string>,
-): Record<string, string> {
+): ReadonlyMap<string, string> {
   const named = variables.filter(({ name, text }) => text.startsWith(`${name}=`));
-  const all = [
+  return new Map([
     ["userData", written(table.entries.get("user_data")?.node)] as const,
     ...named.map(({ name, text }) => [`environment.${name}`, text.slice(name.length + 1)] as const),
     ...hiddenTexts,
-  ];
-  return Object.fromEntries(all.filter(([, value]) => isSecretReference(value)));
+  ]);
 }
 
 interface Variable {

@@ -6,6 +6,7 @@ import { mergeVariables } from "#model/vm/vm-update.ts";
 import type { PublishedPort, VmNetwork } from "#model/vm/vm-network.ts";
 import { usageError } from "../usage-error.ts";
 import { forProgram } from "#model/program-names.ts";
+import { carryMarks, type WithMarks } from "#model/secret/credential-marks.ts";
 import { parseVmPrograms } from "#model/vm/vm-programs.ts";
 
 export interface NetworkDraft {
@@ -24,7 +25,7 @@ export interface NetworkDraft {
 /** Undefined: not given. */
 export type VmDraft = {
   readonly [Name in VmFieldName]?: (Name extends "network" ? NetworkDraft : VmSpec[Name]) | undefined;
-};
+} & WithMarks;
 
 /** Moves the variables and secrets of the programs into the lists of the VM. @throws BlixardError INVALID_ARGUMENT */
 export function withPrograms(draft: VmDraft, programs: readonly (VmDraft & { readonly name: string })[]): VmDraft {
@@ -58,7 +59,7 @@ export function mergeVmDrafts(options: VmDraft, file: VmDraft, template?: string
   else if (merged["image"] === undefined)
     usageError("the VM needs an image", "Give one with --image; `blixard image list` shows them.");
   const network = mergeNetworks(options.network ?? {}, file.network ?? {});
-  return {
+  const spec = {
     ...merged,
     labels: { ...file.labels, ...options.labels },
     secrets: { ...file.secrets, ...options.secrets },
@@ -66,6 +67,7 @@ export function mergeVmDrafts(options: VmDraft, file: VmDraft, template?: string
     environment: mergeVariables(mergeVariables([], file.environment), options.environment),
     ...(network && { network }),
   };
+  return { ...spec, ...carryMarks(spec, file, options) };
 }
 
 /**

@@ -159,6 +159,12 @@ function specWith(owner: ObjectName, given: GivenVm, sources?: ValueSources) {
     hiddenTexts.push(key);
     return references[key] ?? variableFor(owner, key);
   });
-  const spec = vmSpecToMessage({ ...commands, ...(given.userData && { userData }), environment, files });
+  const spec = vmSpecToMessage({
+    ...commands,
+    ...(given.userData && { userData }),
+    environment,
+    files,
+    credentialMarks: [],
+  });
   return { spec, hiddenTexts };
 }

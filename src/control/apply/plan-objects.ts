@@ -30,6 +30,7 @@ import { growthBetween } from "./pools.ts";
 import {
   type Attempt,
   LEAVES_SET,
+  NEW_MARKS,
   NEW_ORDER,
   type Planning,
   type Step,
@@ -47,10 +48,11 @@ import {
 } from "./plan-owners.ts";
 import { sourcesOf } from "./variables.ts";
 import { notesOfPorts } from "./port-notes.ts";
+import { hasNewMarks } from "#model/secret/credential-marks.ts";
 import { hasSameAfter } from "#model/after.ts";
 
 /** @throws BlixardError INVALID_ARGUMENT */
-function inputOf({ project, name, earlier, declaration: { content } }: Target) {
+function inputOf({ project, name, earlier, declaration: { content, credentialMarks } }: Target) {
   const kind = content.case === "object" ? kindNamed(content.value.kind) : undefined;
   if (content.case !== "object" || kind === undefined) throw new BlixardError("INTERNAL", `${name} has no kind`);
   let spec: Message;
@@ -61,6 +63,8 @@ function inputOf({ project, name, earlier, declaration: { content } }: Target) {
     const fields = kind.fields.map((field) => field.name).join(", ");
     throw invalid("spec", `this is not the spec of a ${kind.name}`, `Its fields are ${fields}.`);
   }
+  const vm = vmOf(spec);
+  if (vm !== undefined) vm.credentialMarks = [...vm.credentialMarks, ...credentialMarks];
   return { kind, input: { project, name, labels: content.value.labels, spec, returnsTo: earlier?.version } };
 }
 
@@ -253,6 +257,7 @@ function differenceOf(kind: Kind, before: ObjectOf, after: ObjectOf) {
     ...changed.map((field) => ({ name: field.name, cost: costOf(field.name), secret: isHidden(field) })),
     ...(ofVms?.fields ?? []),
     ...(hasNewOrder ? [NEW_ORDER] : []),
+    ...(ofVms?.fields.length === 0 && hasNewMarks(vmOf(before.spec), vmOf(after.spec)) ? [NEW_MARKS] : []),
     ...(before.metadata.appliedFrom === after.metadata.appliedFrom ? [] : [LEAVES_SET]),
   ];
   return { fields, before: shown(before), after: shown(after) };

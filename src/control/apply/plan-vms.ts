@@ -42,13 +42,23 @@ import { findUsedImage } from "./plan-images.ts";
 import { heldByVm, wantedByVm } from "./claims.ts";
 import { findOwnNeeds, waysOfVm } from "./give-way.ts";
 import { growthBetween } from "./pools.ts";
-import { LEAVES_SET, NEW_ORDER, type Planning, type Step, stepFor, type Target, type Transition } from "./steps.ts";
+import {
+  LEAVES_SET,
+  NEW_MARKS,
+  NEW_ORDER,
+  type Planning,
+  type Step,
+  stepFor,
+  type Target,
+  type Transition,
+} from "./steps.ts";
 import { changedVariables, hideCommands, sourcesOf } from "./variables.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
 import { findWantedVolume, type GivesWay, withVolumes } from "#disks/volumes/volume-changes.ts";
 import { requireMountableSize, splitVolume } from "#model/vm/vm-disk.ts";
 import { pinPrograms } from "#model/image/program-images.ts";
 import { notesOfPorts } from "./port-notes.ts";
+import { hasNewMarks } from "#model/secret/credential-marks.ts";
 import { hasSameAfter } from "#model/after.ts";
 import { findPinnedImage } from "#kinds/vm-settings.ts";
 
@@ -245,7 +255,8 @@ function planStep(
   const wasStopped = intent.desiredState === "stopped";
   const leavesSet = planning.isOfOtherSet(intent.appliedFrom);
   const hasNewOrder = !hasSameAfter(intent.valueSources, valueSources);
-  const needsUpdate = changed.length > 0 || leavesSet || hasNewOrder;
+  const isOnlyMarked = changed.length === 0 && hasNewMarks(before.spec, settings.spec);
+  const needsUpdate = changed.length > 0 || leavesSet || hasNewOrder || isOnlyMarked;
   if (!needsUpdate && wasStopped === declared.stopped) return undefined;
   const { replaceRootDisk } = planning.header;
   const origin = {
@@ -263,6 +274,7 @@ function planStep(
     fields: [
       ...fieldChangesOf(vm, changed, { ...settings, valueSources }),
       ...(hasNewOrder ? [NEW_ORDER] : []),
+      ...(isOnlyMarked ? [NEW_MARKS] : []),
       ...(leavesSet ? [LEAVES_SET] : []),
       ...(wasStopped === declared.stopped ? [] : [{ name: "stopped", cost: "at-once" }]),
     ],

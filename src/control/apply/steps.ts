@@ -151,3 +151,5 @@ export function stepFor(
 export const LEAVES_SET = { name: "appliedFrom", cost: "at-once" } as const;
 
 export const NEW_ORDER = { name: "after", cost: "at-once" } as const;
+/** A plan names this only if no setting changes. */
+export const NEW_MARKS = { name: "credentialMarks", cost: "at-once" } as const;

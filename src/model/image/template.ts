@@ -4,6 +4,7 @@
  */
 import { BlixardError } from "#base/errors.ts";
 import type { ImageManifest, SavedGuest } from "./image.ts";
+import { withMarks } from "../secret/credential-marks.ts";
 import { containerFieldNames } from "../vm/container-fields.ts";
 import { requestFieldName, vmFields, type VmFieldName, type VmSpecValues } from "../vm/vm-fields.ts";
 import type { VmNetwork, VmNetworkInput } from "../vm/vm-network.ts";
@@ -47,7 +48,10 @@ export function sharedSettings(spec: VmSpecValues): readonly unknown[] {
 /** Settings that a request leaves out come from the template. */
 export function fillFromTemplate(input: VmSpecInput, { spec }: SavedGuest): VmSpecInput {
   const inherited = inheritedFields.filter((name) => isAbsent(input, name)).map((name) => [name, spec[name]] as const);
-  return { ...input, ...Object.fromEntries(inherited), network: input.network ?? withoutPorts(spec.network) };
+  const filled = { ...input, ...Object.fromEntries(inherited), network: input.network ?? withoutPorts(spec.network) };
+  // The VM must have the same texts as the template, so the same marks apply.
+  const marks = spec.credentialMarks && withMarks([...spec.credentialMarks, ...(input.credentialMarks ?? [])]);
+  return { ...filled, ...marks };
 }
 
 /** Its ports and its address belong to the saved VM. */

@@ -1,22 +1,28 @@
 /**
- * Hides the values of a guest's secrets in what it prints or sends. Each of their bytes becomes a star, so offsets and
+ * Hides a guest's secrets and credentials in what it prints or sends. Each of their bytes becomes a star, so offsets and
  * the lengths in a protobuf message stay right. This guards against accidents: a program can always encode a value. Pure.
  */
 import type { Steps } from "#base/turns.ts";
+import { SHORTEST_DISTINCTIVE_LENGTH } from "./ordinary-words.ts";
 import { PieceSearch } from "./piece-search.ts";
 import type { SecretValues } from "./vm-secrets.ts";
+import { WordSearch } from "./word-search.ts";
 
-/** Shorter texts also occur by chance. */
-const SHORTEST_PIECE_BYTES = 6;
 /** These two limit the memory of a search. */
 export const LONGEST_PIECE_BYTES = 200;
-const MAXIMUM_PIECES = 256;
+const MAXIMUM_PIECES = 512;
 const STEP_BYTES = 64 * 1024;
 
 export class SecretMask {
   readonly #search: PieceSearch | undefined;
+  readonly #words: WordSearch | undefined;
 
-  constructor(values: SecretValues = {}) {
+  /**
+   * @param values are hidden wherever they appear
+   * @param words are hidden only where they stand as a password
+   */
+  constructor(values: SecretValues = {}, words: readonly string[] = []) {
+    if (words.length > 0) this.#words = new WordSearch(words.map((word) => Buffer.from(word).toString("latin1")));
     // The first pieces of all values come first, so that a long file does not displace a password.
     const ranked = Object.values(values)
       .flatMap((value) => [...piecesOf(value).take(MAXIMUM_PIECES).toArray().entries()])
@@ -26,16 +32,20 @@ export class SecretMask {
     this.#search = pieces.length === 0 ? undefined : new PieceSearch(pieces);
   }
 
+  get isEmpty(): boolean {
+    return this.#search === undefined && this.#words === undefined;
+  }
+
   apply(data: Buffer): Buffer {
-    return this.#search === undefined ? data : hide(this.#search, data, Buffer.from(data));
+    return this.isEmpty ? data : this.#hide(data, Buffer.from(data));
   }
 
   /** Works like `apply`, for data that is too large for one turn. */
   *applyInSteps(data: Buffer): Steps<Buffer> {
-    if (this.#search === undefined) return data;
+    if (this.isEmpty) return data;
     const masked = Buffer.from(data);
     for (let at = 0; at < data.length; at += STEP_BYTES) {
-      hide(this.#search, data.subarray(at, at + STEP_BYTES + LONGEST_PIECE_BYTES), masked.subarray(at));
+      this.#hide(data.subarray(at, at + STEP_BYTES + LONGEST_PIECE_BYTES), masked.subarray(at));
       yield;
     }
     return masked;
@@ -47,10 +57,14 @@ export class SecretMask {
 
   /** Returns how many bytes at the end of `data` may be the beginning of a secret. */
   unfinishedBytes(data: Buffer): number {
-    const search = this.#search;
-    if (search === undefined) return 0;
-    const last = data.subarray(-LONGEST_PIECE_BYTES).reduce((state, byte) => search.next(state, byte), 0);
-    return search.begunBytes[last] ?? 0;
+    const [search, end] = [this.#search, data.subarray(-LONGEST_PIECE_BYTES)];
+    const ofPiece = search?.begunBytes[end.reduce((state, byte) => search.next(state, byte), 0)];
+    return Math.max(ofPiece ?? 0, this.#words?.unfinishedBytes(end.toString("latin1")) ?? 0);
+  }
+
+  #hide(original: Buffer, masked: Buffer): Buffer {
+    for (const [start, end] of this.#words?.find(original.toString("latin1")) ?? []) masked.fill("*", start, end);
+    return this.#search === undefined ? masked : hide(this.#search, original, masked);
   }
 }
 
@@ -59,7 +73,7 @@ function* piecesOf(value: Uint8Array): Generator<string, undefined> {
   const text = Buffer.from(value).toString("latin1");
   const inJson = text.replaceAll(/["\\]/g, "\\$&");
   for (const [line] of `${text}\n${inJson}`.matchAll(/[^ \t\r\n](?:.*[^ \t\r\n])?/g)) {
-    if (line.length < SHORTEST_PIECE_BYTES) continue;
+    if (line.length < SHORTEST_DISTINCTIVE_LENGTH) continue;
     for (let end = LONGEST_PIECE_BYTES; end < line.length; end += LONGEST_PIECE_BYTES) {
       yield line.slice(end - LONGEST_PIECE_BYTES, end);
     }

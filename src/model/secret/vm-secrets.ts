@@ -49,6 +49,11 @@ const REFERENCE = /\$\{secret:([a-z0-9-]{1,63})\}/g;
 
 const referenceTo = (name: string): string => `${REFERENCE_START}${name}}`;
 
+/** A value that is only there to be hidden has this key. It looks like a reference, so no guest gets the value. */
+export function keyOfHiddenValue(index: number): string {
+  return referenceTo(`#${index}`);
+}
+
 /** Returns whether a text tries to name a secret. A key of `SecretValues` that does is not for the guest. */
 export function namesSecret(text: string): boolean {
   return text.includes(REFERENCE_START);

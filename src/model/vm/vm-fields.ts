@@ -22,6 +22,7 @@ import {
 } from "./vm-field-kinds.ts";
 import { parseVmNetwork } from "./vm-network.ts";
 import { parseVmPrograms } from "./vm-programs.ts";
+import type { WithMarks } from "../secret/credential-marks.ts";
 import { parseVmSecrets } from "../secret/vm-secrets.ts";
 
 const MEBIBYTE = 1024 ** 2;
@@ -393,7 +394,7 @@ export type VmFieldName = keyof VmFields;
 export type VmField = VmFields[VmFieldName];
 
 /** A validated spec, before settings that depend on others are filled in. */
-export type VmSpecValues = { readonly [Name in VmFieldName]: ReturnType<VmFields[Name]["parse"]> };
+export type VmSpecValues = { readonly [Name in VmFieldName]: ReturnType<VmFields[Name]["parse"]> } & WithMarks;
 
 export const vmFieldEntries = Object.entries(vmFields) as readonly (readonly [VmFieldName, VmField])[];
 

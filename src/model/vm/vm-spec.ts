@@ -18,6 +18,7 @@ import { requestFieldName, vmFieldEntries, type VmFieldName, vmFields, type VmSp
 import { publishedPortOf, type VmNetworkInput } from "./vm-network.ts";
 import { splitProgram } from "../program-names.ts";
 import { checkStartOrder, checkProgramMounts } from "./vm-programs.ts";
+import { parseCredentialMarks, type WithMarks } from "../secret/credential-marks.ts";
 import { checkSecretReferences, hasSecrets, namesSecret } from "../secret/vm-secrets.ts";
 
 /** One command creates at most this many equal VMs with numbered names. */
@@ -31,7 +32,7 @@ interface PartInputs {
 
 export type VmSpecInput = {
   readonly [Name in VmFieldName]?: Name extends keyof PartInputs ? PartInputs[Name] | undefined : InputOf<Name>;
-};
+} & WithMarks;
 type InputOf<Name extends VmFieldName> = Loose<VmSpecValues[Name]> | undefined;
 /** Enum values are plain strings here, and are validated. */
 type Loose<Value> = Value extends string ? string : Value extends number ? number | bigint : Value;
@@ -67,7 +68,7 @@ export function parseVmSpecValues(input: VmSpecInput, field = "spec"): VmSpecVal
     vmFieldEntries.map(([name, { parse }]) => [name, parse(input[name], `${field}.${requestFieldName(name)}`)]),
   );
   // The table determines both the type and the properties.
-  return values as VmSpecValues;
+  return { ...(values as VmSpecValues), ...parseCredentialMarks(input.credentialMarks, `${field}.credentialMarks`) };
 }
 
 interface SpecContext {

@@ -1,5 +1,6 @@
 /** Changes to the settings of an existing VM. Pure. */
 import { describe, findRepeatedKey, invalid, keyOfPair } from "../names.ts";
+import { carryMarks, parseCredentialMarks } from "../secret/credential-marks.ts";
 import { isLost } from "../secret/lost-settings.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { parseVmDisks, type VmDisk, type VmDiskInput, parseVmVolumes, splitVolume } from "./vm-disk.ts";
@@ -149,6 +150,7 @@ export function applyVmChanges({ spec: before, isNodeLossDefault }: VmSettings, 
     ...current,
     ...(isNodeLossDefault && { onNodeLoss: undefined }),
     ...Object.fromEntries(given),
+    credentialMarks: undefined,
     labels: { ...Object.fromEntries(kept), ...spec.labels },
     // A password that becomes a secret must not stay in the store as plain text.
     environment: mergeVariables(current.environment, spec.environment).filter(
@@ -162,7 +164,10 @@ export function applyVmChanges({ spec: before, isNodeLossDefault }: VmSettings, 
   });
   refuseRestartWithVolumes(values);
   checkSecretReferences({ ...spec, environment: values.environment });
-  return withoutItemsOfRemoved(before, values);
+  const after = withoutItemsOfRemoved(before, values);
+  // The request's marks are for its own texts, which the result has.
+  const requested = { ...after, ...parseCredentialMarks(spec.credentialMarks, "spec.credentialMarks") };
+  return { ...after, ...carryMarks(after, before, requested) };
 }
 
 /** @throws BlixardError INVALID_ARGUMENT if the VM has no such setting or variable */

@@ -10,7 +10,7 @@ import { readIdentity } from "#process/identity.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { LaunchRequest, RecoveredMachine } from "../runtime.ts";
 import { GuestEndedError } from "#disks/protocol/volumes.ts";
-import type { MachineEnvironment } from "./machine/machine-effects.ts";
+import type { MachineEnvironment, MachineSecrets } from "./machine/machine-effects.ts";
 import type { BridgedGuest } from "./network/bridge-watch.ts";
 import type { EgressGuard } from "#network/egress/egress-guard.ts";
 import type { EndedGuests } from "./machine/ended-guests.ts";
@@ -21,7 +21,9 @@ import { connectAgain } from "./monitor/stay-connected.ts";
 import { invalidateResumeSource } from "./saved/resume-source.ts";
 import { vmDirectoryOf } from "./host/vm-directory.ts";
 import { describeHiddenRange } from "#model/vm/vm-network.ts";
-import type { SecretValues } from "#model/secret/vm-secrets.ts";
+import { SecretMask } from "#model/secret/secret-mask.ts";
+import { readVmDescription } from "#disks/qemu/vm-description.ts";
+import { maskOf } from "../hidden-values.ts";
 
 export interface QemuMachinesOptions extends MachineEnvironment {
   readonly vmsDir: string;
@@ -31,7 +33,7 @@ export interface QemuMachinesOptions extends MachineEnvironment {
 
 export interface QemuMachines {
   /** Creates the machine of a guest that the guardian has. */
-  add(report: GuestReport, note: InstanceNote, secrets: SecretValues | undefined): QemuMachine;
+  add(report: GuestReport, note: InstanceNote, secrets: MachineSecrets): QemuMachine;
   /** Finds what earlier daemons left. */
   recover(client: GuardianClient, reports: readonly GuestReport[]): Promise<readonly RecoveredMachine[]>;
   onExited(report: GuestReport): void;
@@ -61,10 +63,10 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
     return machines.values().find((machine) => machine.vmId === vmId);
   }
 
-  function add(report: GuestReport, note: InstanceNote, secrets: SecretValues | undefined): QemuMachine {
+  function add(report: GuestReport, note: InstanceNote, secrets: MachineSecrets): QemuMachine {
     const directory = vmDirectoryOf(vmsDir, report.vmId);
     const beforeRunning = (): Promise<void> => invalidateResumeSource(directory, note);
-    const machine = createQemuMachine({ ...options, report, note, secrets, directory, beforeRunning, session });
+    const machine = createQemuMachine({ ...options, ...secrets, report, note, directory, beforeRunning, session });
     machines.set(report.instanceId, machine);
     onStderr(report);
     // An earlier daemon has reported the freezes that are over.
@@ -110,7 +112,10 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
   async function recoverMachine(report: GuestReport, client: GuardianClient): Promise<RecoveredMachine> {
     const note = noteOf(report);
     const secrets = note.machine.plan.hasSecrets ? await client.readSecrets(report.instanceId) : undefined;
-    const machine = add(report, note, secrets);
+    // The guest has the settings of its launch, whatever the cluster wants by now.
+    const launched = await readVmDescription(vmDirectoryOf(vmsDir, report.vmId).description);
+    const secretMask = launched === undefined ? new SecretMask(secrets) : maskOf({ ...launched, secrets });
+    const machine = add(report, note, { secrets, secretMask });
     if (note.isEgressGuarded) await closeEgressAgain(report, note, client, options);
     let isWatched = false;
     const connect = async (): Promise<void> => {

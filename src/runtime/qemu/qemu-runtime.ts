@@ -55,6 +55,7 @@ import { confineProbe } from "./host/confinement.ts";
 import { createSealedMemory } from "./host/sealed-memory.ts";
 import { type DiskAccess, probeDiskAccess } from "./host/host-io.ts";
 import { type VmDirectory, vmDirectoryOf } from "./host/vm-directory.ts";
+import { withMaskedReads } from "./machine/masked-log-files.ts";
 import { createDiskLogFiles } from "./machine/vm-log.ts";
 import { countLostOutput } from "./machine/lost-output.ts";
 import { removeLeftTap } from "./network/vm-network.ts";
@@ -130,6 +131,9 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
     return started;
   }
 
+  const logsDir = join(dataDir, "vm-logs");
+  const onDisk = createDiskLogFiles({ vmsDir, logsDir, client: () => parts().link.client(), clock });
+  const logFiles = withMaskedReads(onDisk, vmsDir);
   const inOrder: VmQueues = (...work) => parts().inOrder(...work);
 
   /** Does `work` in the VM's turn, after a backup has let go of its disks. */
@@ -163,7 +167,7 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
         "a start",
         () => parts().machines.whileLaunching(request, () => launch(parts(), request, signal)),
         signal,
-      ),
+      ).finally(() => logFiles.forgetMask(request.vmId)),
     keepCopy: async (request, signal) => parts().copies.keep(request, signal),
     openCopy: async (vmId) => parts().copies.open(vmId),
     isCopyLeaseHeld: (vmId) => parts().copies.isLeaseHeld(vmId),
@@ -185,7 +189,8 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
     keptVmIds: () => listKeptVmIds(vmsDir),
     describe: (vmId) => readKeptVm(directoryOf(vmId)),
     wasCopy: async (vmId) => (await readVmDescription(directoryOf(vmId).copyDescription)) !== undefined,
-    remove: (vmId) => withDisks(vmId, "its removal", () => remove(parts(), vmId)),
+    remove: (vmId) =>
+      withDisks(vmId, "its removal", () => remove(parts(), vmId)).finally(() => logFiles.forgetMask(vmId)),
     save: async (vmId, signal) => capture(parts(), vmId, signal),
     suspend: (vmId) =>
       withDisks(vmId, "a suspension", () =>
@@ -196,12 +201,7 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
     listSnapshotEvents: (vmId) => inOrder(vmId, async () => eventsOf(await readSnapshotRecord(directoryOf(vmId)))),
     changeSnapshots: (vmId, change, copy) =>
       withDisks(vmId, "a snapshot", () => changeAllSnapshots(parts(), vmId, change, copy)),
-    logFiles: createDiskLogFiles({
-      vmsDir,
-      logsDir: join(dataDir, "vm-logs"),
-      client: () => parts().link.client(),
-      clock,
-    }),
+    logFiles,
     setLease: async (lease) => parts().link.setLease(lease),
     endFencedGuests: async () => (await parts().link.client()).endFenced(),
     readSilenceMs: async (nodeId, refuses) => (await parts().link.client()).readSilenceMs(nodeId, refuses),

@@ -2,8 +2,10 @@
 import type { Duplex } from "node:stream";
 import { BlixardError } from "#base/errors.ts";
 import { type GuestFreeze, isFrozen } from "#model/cluster/guest-lease.ts";
+import type { SecretMask } from "#model/secret/secret-mask.ts";
 import type { VmExit, VmExitCause } from "#model/vm/vm-exit.ts";
 import { formatTraceparent } from "#trace/w3c-trace-context.ts";
+import { maskOf } from "../hidden-values.ts";
 import { eventsOfFreeze } from "../machine-events.ts";
 import type { DiskFault, GuestBoot, GuestNotice, LaunchRequest, MachineEvent } from "../runtime.ts";
 import { type DiskFile, syncFile, writeFile } from "#disks/memory/host-files.ts";
@@ -32,6 +34,7 @@ const EXIT_CODES: Partial<Record<VmExitCause, number>> = { completed: 0, program
 export class Guest implements SimulatedGuest {
   readonly vmId: string;
   readonly request: LaunchRequest;
+  readonly secretMask: SecretMask;
   readonly startTimeMs: number;
   readonly startMonotonicMs: number;
   readonly number: number;
@@ -67,6 +70,8 @@ export class Guest implements SimulatedGuest {
     this.#origin = origin;
     this.request = request;
     this.vmId = request.vmId;
+    this.secretMask = maskOf(request);
+    host.logFiles.setMask(request.vmId, this.secretMask);
     this.isNetworkHeld = request.holdsNetwork === true;
     this.startTimeMs = host.clock.now();
     this.startMonotonicMs = host.clock.monotonicMs();

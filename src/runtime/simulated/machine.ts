@@ -29,12 +29,18 @@ const PORT_COUNT = 16_000;
 
 export function createMachine(daemon: Daemon, guest: Guest): SimulatedMachine {
   const { clock, host } = daemon;
-  const { vmId, instanceId, spec } = guest.request;
+  const { vmId, instanceId, spec, secrets } = guest.request;
   const stream = createMachineEvents();
-  const channel = createSimulatedChannel(clock, spec.memoryBytes, guest.lifetime, guest.request.secrets, {
-    isSilent: () => guest.isHung || hindranceOf(guest) !== undefined,
-    measureDisks: () => guest.diskUse,
-  });
+  const channel = createSimulatedChannel(
+    clock,
+    spec.memoryBytes,
+    guest.lifetime,
+    { secrets, secretMask: guest.secretMask },
+    {
+      isSilent: () => guest.isHung || hindranceOf(guest) !== undefined,
+      measureDisks: () => guest.diskUse,
+    },
+  );
   const ports = publishedPortsOf(spec.network);
   const stopped = new AbortController();
   /** Resolves when the guest is not being saved, and no snapshot is being taken. */

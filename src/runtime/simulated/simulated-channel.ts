@@ -37,7 +37,7 @@ export function createSimulatedChannel(
   clock: Clock,
   memoryBytes: number,
   lifetime: AbortSignal,
-  secrets: SecretValues = {},
+  { secrets = {}, secretMask = new SecretMask() }: { secrets?: SecretValues | undefined; secretMask?: SecretMask } = {},
   { isSilent, measureDisks }: GuestBehaviour = { isSilent: () => false, measureDisks: () => [] },
 ): SimulatedChannel {
   const files = createFiles(clock, secrets);
@@ -55,7 +55,7 @@ export function createSimulatedChannel(
   return {
     bootId: "simulated",
     clockOffsetMs: 0,
-    secretMask: new SecretMask(secrets),
+    secretMask,
     get hasSentTelemetry() {
       return hasSentTelemetry;
     },

@@ -8,6 +8,7 @@ import {
   type PlannedChange,
 } from "#gen/api/blixard/v1/apply_pb.ts";
 import { parseFile } from "#cli/file/read-file.ts";
+import type { Environment } from "#config/paths.ts";
 import { hasEnded } from "#kinds/apply-state.ts";
 import { applyStateName } from "#view/apply-texts.ts";
 import type { Credentials } from "../world/api-listener.ts";
@@ -24,8 +25,8 @@ export function subjectsOf(changes: ApplyPlan["changes"]): string[] {
   return changes.map(({ action, kind, name }) => `${action} ${kind} ${name}`);
 }
 
-export function messagesOf(text: string, flags: Flags = {}) {
-  const { tables, problems } = parseFile("shop.toml", text, {});
+export function messagesOf(text: string, flags: Flags = {}, variables: Environment = {}) {
+  const { tables, problems } = parseFile("shop.toml", text, variables);
   assert.deepEqual(problems, []);
   const accepted = { prune: true, restart: true, deleteDisks: true, swapVolumes: true };
   const header = { name: "shop.toml", set: "shop", ...accepted, ...flags };
@@ -36,7 +37,7 @@ export function messagesOf(text: string, flags: Flags = {}) {
   ] as const;
 }
 
-export function filesIn(scene: Scene, credentials?: Credentials) {
+export function filesIn(scene: Scene, credentials?: Credentials, variables: Environment = {}) {
   const applies = scene.client(ApplyService, credentials);
 
   async function call(
@@ -45,13 +46,16 @@ export function filesIn(scene: Scene, credentials?: Credentials) {
     flags: Flags = {},
     signal?: AbortSignal,
   ): Promise<ApplyPlan> {
-    const { plan } = await applies[method](ReadableStream.from(messagesOf(text, flags)), signal && { signal });
+    const { plan } = await applies[method](
+      ReadableStream.from(messagesOf(text, flags, variables)),
+      signal && { signal },
+    );
     return plan ?? assert.fail("there is a plan");
   }
 
   /** Resolves with undefined if there is nothing to do. */
   async function begin(text: string, flags: Flags = {}): Promise<Apply | undefined> {
-    const { plan, apply } = await applies.apply(ReadableStream.from(messagesOf(text, flags)));
+    const { plan, apply } = await applies.apply(ReadableStream.from(messagesOf(text, flags, variables)));
     assert.deepEqual(
       plan?.problems.map(({ message }) => message),
       [],

@@ -57,6 +57,8 @@ export function changeLines(change: PlannedChange, style: Style): readonly strin
 function fieldTexts(change: PlannedChange, fieldChange: FieldChange): readonly string[] {
   const { name, secret } = fieldChange;
   if (name === "appliedFrom") return ["another file has created it, and its --prune no longer deletes it"];
+  if (name === "credentialMarks")
+    return ["a value from a variable counts as a credential, and later starts hide it in logs"];
   const before = writeValues(change.before);
   const after = writeValues(change.after);
   const keys = after?.format.keys.filter(({ field }) => field === name).map((key) => key.name) ?? [];

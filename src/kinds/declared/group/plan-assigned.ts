@@ -23,6 +23,7 @@ import {
   needsRelease,
   targetOf,
 } from "./versions.ts";
+import { hasNewMarks } from "#model/secret/credential-marks.ts";
 import { NO_SECRETS } from "#model/secret/vm-secrets.ts";
 import { pinSecrets } from "../secret/vm-secrets.ts";
 
@@ -81,7 +82,13 @@ function release(
   }
   const message = `${created.caller} has returned to the settings of version ${same.number}`;
   const assigned = same === target ? group.assigned : cancelRelease(group, created, "undone", message);
-  return amend({ ...group, assigned }, changesBetween(same, settings), readGivenVm(settings.vm));
+  const amended = amend({ ...group, assigned }, changesBetween(same, settings), readGivenVm(settings.vm));
+  if (!hasNewMarks(same.vm, settings.vm)) return amended;
+  // That version has the same texts, so its next members get the marks.
+  const { credentialMarks = [] } = settings.vm ?? {};
+  const mark = (each: GroupVersion): GroupVersion =>
+    each.number === same.number && each.vm ? { ...each, vm: { ...each.vm, credentialMarks } } : each;
+  return { ...amended, versions: amended.versions.map(mark) };
 }
 
 /** Only new members follow another `overlap`, so it starts a release unless the request has started one already. */

@@ -6,10 +6,12 @@ import {
   type JobAssigned,
   JobSchema,
   JobService,
+  type JobSettings,
   JobSettingsSchema,
   type JobSpec,
 } from "#gen/api/blixard/v1/job_pb.ts";
 import { invalid } from "#model/names.ts";
+import { hasNewMarks } from "#model/secret/credential-marks.ts";
 import { nextRunMs, parseSchedule, scheduleField, timeZoneField } from "#model/schedule.ts";
 import { durationField, flagField, integerField } from "#model/vm/vm-field-kinds.ts";
 import { minuteText, timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
@@ -122,16 +124,22 @@ function planAssigned(job: ObjectOf<Job>, view: KindView, { before, returnsTo }:
   const { vm, template, imageDigest, isImageShared } = returnsTo ?? pinVm(jobKind, job, view);
   const settings = create(JobSettingsSchema, { vm, template, imageDigest, isImageShared });
   const earlier = assignedOf(job);
+  const isSame =
+    earlier.settings !== undefined && equals(JobSettingsSchema, withoutMarks(earlier.settings), withoutMarks(settings));
   const isSameSchedule = (["schedule", "timeZone", "paused"] as const).every(
     (name) => before?.spec[name] === spec[name],
   );
   const assigned = {
     ...earlier,
-    settings,
+    settings: isSame && !hasNewMarks(earlier.settings?.vm, vm) ? earlier.settings : settings,
     scheduleTime: isSameSchedule ? earlier.scheduleTime : metadata.updated?.time,
-    isChanged:
-      earlier.isChanged || earlier.settings === undefined || !equals(JobSettingsSchema, earlier.settings, settings),
+    isChanged: earlier.isChanged || !isSame,
   };
   const runsNow = before === undefined && returnsTo === undefined && runsAtCreation(spec);
   return runsNow ? addRun(assigned, { requested: metadata.created }) : assigned;
+}
+
+/** A job does not run again for the marks of its credentials. */
+function withoutMarks(settings: JobSettings): JobSettings {
+  return { ...settings, vm: settings.vm && { ...settings.vm, credentialMarks: [] } };
 }

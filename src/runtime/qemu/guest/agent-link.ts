@@ -16,7 +16,7 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { succeeds } from "#base/waiting.ts";
-import { SecretMask } from "#model/secret/secret-mask.ts";
+import type { SecretMask } from "#model/secret/secret-mask.ts";
 import type { SecretValues } from "#model/secret/vm-secrets.ts";
 import { gracePeriodOf } from "#model/vm/guest-timeouts.ts";
 import type { GuestChannel, GuestFigures } from "../../guest-channel.ts";
@@ -41,6 +41,7 @@ export interface AgentLinkOptions {
   readonly vmId: string;
   readonly note: InstanceNote;
   readonly secrets?: SecretValues | undefined;
+  readonly secretMask: SecretMask;
   /** The highest possible uptime. */
   readonly ageSeconds: () => number;
   readonly clock: Clock;
@@ -99,7 +100,7 @@ export class AgentLink implements GuestChannel {
   constructor(options: AgentLinkOptions) {
     const { note, clock } = options;
     this.#options = options;
-    this.secretMask = new SecretMask(options.secrets);
+    this.secretMask = options.secretMask;
     this.#agent = new GuestAgent({
       clock,
       isExpected: note.expectsAgent,

@@ -12,6 +12,7 @@ import { planWaitSpan } from "#model/telemetry/vm-wait.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import { readDeviceState } from "#process/jail/own-devices.ts";
 import { findTool } from "#process/find-tool.ts";
+import { maskOf } from "../../hidden-values.ts";
 import type { LaunchRequest } from "../../runtime.ts";
 import { checkBaseline, claimCopyAtRest, startWithCopy } from "#disks/protocol/sender-state.ts";
 import { createSenderFiles } from "#disks/qemu/sender-files.ts";
@@ -246,7 +247,7 @@ async function startMachine(launch: Launch, made: MadeParts): Promise<QemuMachin
     span.setAttributes({ "process.pid": guardian.hello.identity.pid, "blixard.guardian.adopted": true });
     return { client: guardian, report: await spawnOrEnd(guardian, command, host) };
   });
-  const machine = host.addMachine(report, note, request.secrets);
+  const machine = host.addMachine(report, note, { secrets: request.secrets, secretMask: maskOf(request) });
   try {
     const attributes = { ...vmAttributes(request), ...describe(request, host, plan), "process.pid": machine.pid };
     await tracing.span(qemuSpawn, { attributes }, () => connectOrFail(launch, machine, client));

@@ -6,6 +6,7 @@ import { type DiskBase, type MaterializedImage, type SavedMachine, supportsProgr
 import { declaresHealthCheck } from "#model/image/container-traits.ts";
 import { stopTimeoutOf, USUAL_GRACE_PERIOD_MS } from "#model/vm/guest-timeouts.ts";
 import { formatTraceparent } from "#trace/w3c-trace-context.ts";
+import { hiddenValuesOf } from "../../hidden-values.ts";
 import type { LaunchRequest } from "../../runtime.ts";
 import { POWER_OFF_LINE } from "../channel/frames.ts";
 import { containerSettings } from "../seed/container-settings.ts";
@@ -215,6 +216,7 @@ function planCommand(input: LaunchInput, plan: QemuPlan, note: InstanceNote): Gu
     isEgressGuarded: note.isEgressGuarded,
     usesIoUring: plan.diskAccess?.aio === "io_uring",
   });
+  const hidden = hiddenValuesOf(request);
   // It only matters whether the image has a disk.
   const guest = { spec, imageDiskBytes: image.disk === undefined ? 0 : 1 };
   return {
@@ -231,7 +233,8 @@ function planCommand(input: LaunchInput, plan: QemuPlan, note: InstanceNote): Gu
     fenced: mayStartElsewhere(spec),
     lease: firstLeaseOf(guestRuleOf(spec, request.owner)),
     limits: note.groupLimits,
-    secrets: request.secrets && encodeSecrets(request.secrets),
+    secrets: encodeSecrets(hidden.values),
+    hiddenWords: hidden.words,
     metadata: note,
   };
 }

@@ -15,7 +15,7 @@ import type { QemuMachine } from "./qemu-machine.ts";
 import type { RenewalQueue } from "../guest/renewal-queue.ts";
 import type { SealedMemory } from "../host/sealed-memory.ts";
 import { createVersionReader } from "../host/qemu-version.ts";
-import type { SecretValues } from "#model/secret/vm-secrets.ts";
+import type { MachineSecrets } from "./machine-effects.ts";
 
 /** The host offers this to new guests at one moment. See `host-offer.ts`. */
 export interface HostOffer {
@@ -45,7 +45,7 @@ export interface LaunchHost extends Omit<MachineEnvironment, "host"> {
   readonly sealedMemory: SealedMemory;
   readonly renewals: RenewalQueue;
   /** Creates the machine for a started guest and registers it for reports. */
-  readonly addMachine: (report: GuestReport, note: InstanceNote, secrets: SecretValues | undefined) => QemuMachine;
+  readonly addMachine: (report: GuestReport, note: InstanceNote, secrets: MachineSecrets) => QemuMachine;
 }
 
 // --- Finds the programs that run guests, and creates the directories of guests.

@@ -34,6 +34,7 @@ import {
 } from "./machine-state.ts";
 import { query } from "../monitor/qmp-query.ts";
 import type { MachineVolumes } from "#disks/qemu/machine-volumes.ts";
+import type { SecretMask } from "#model/secret/secret-mask.ts";
 import type { SecretValues } from "#model/secret/vm-secrets.ts";
 
 /** All machines of a host have this in common. */
@@ -46,10 +47,14 @@ export interface MachineEnvironment {
   readonly telemetry: Telemetry;
 }
 
-export interface QemuMachineOptions extends MachineEnvironment {
+export interface MachineSecrets {
+  readonly secrets: SecretValues | undefined;
+  readonly secretMask: SecretMask;
+}
+
+export interface QemuMachineOptions extends MachineEnvironment, MachineSecrets {
   readonly report: GuestReport;
   readonly note: InstanceNote;
-  readonly secrets?: SecretValues | undefined;
   readonly directory: VmDirectory;
   /** Called each time before the virtual CPUs run. */
   readonly beforeRunning: () => Promise<void>;

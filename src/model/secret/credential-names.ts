@@ -1,0 +1,84 @@
+/** Says whether a value is a credential, from the name that it stands under and from its look. Pure. */
+
+/** These are also found at the end of a word, as in `PGPASSWORD`. */
+const PASSWORD =
+  /(?:passw(?:or)?d|passwort|passphrase)s?$|^(?!(?:by|com|sur|over|first|multi)pass$)[a-z]*pass$|^(?:db)?p(?:w|wd|sw|swd|ass?wd)$|(?:root|admin|bind)pw$/;
+const SECRET =
+  /(?:secret|token|credential|(?:api|app|access|auth|secret|private|master|license)key)$|^(?:pin|psk|pat)$/;
+/** Harmless values have these names too: `CACHE_KEY=homepage`, `AUTH=ldap`. */
+const AMBIGUOUS =
+  /key$|auth$|^(?:keys|secrets|tokens|credentials|creds|authorization|bearer|jwt|cookie|salt|pepper|seed|sig|signature|hmac|license|code|webhook)$/;
+const SECRET_KEY =
+  /(?:^| )(?:api|app|access|auth|secret|private|master|license|encryption|signing|root|admin|server|session|jwt) key$|erlang cookie$/;
+
+/** After `PASSWORD` or `TOKEN`, such a word names something about the credential: `PASSWORD_FILE`, `TOKEN_TTL`. */
+const PROPERTIES: ReadonlySet<string> = new Set(
+  `age algo algorithm arn attempts attribute audience backend bits cache chars class cmd column command complexity cost
+  count days delimiter dir directory disabled domain driver duration email enable enabled encoder encoding encryption
+  endpoint engine env expiration expire expires expiry field file filename files folder format hasher header host hours id
+  interval issuer label len length level lifetime limit location login manager max message method min minutes mode ms
+  name namespace page param path pattern plugin policy port prefix prompt provider realm ref regex region required reset
+  rounds route rules scheme scope scopes seconds size source stdin storage store strategy strength subject suffix table
+  template timeout ttl type uri url user username validator validity var version`.split(/\s+/),
+);
+/** Values under these names can look random, and people search their logs for them. */
+const PUBLIC =
+  /(?:^| )(?:public|pub|publishable|site|sha|commit|revision|digest|checksum|fingerprint|build|tag|gpg)(?: |$)/;
+
+/** Services begin their tokens like this, so that scanners can find them. */
+export const KNOWN_TOKEN =
+  /(?<![\w-])(?:(?:gh[pousr]_|github_pat_|glpat-|gl[cs]a?_|xox[abeprs]-|xapp-|[sr]k_(?:live|test)_|whsec_|sk-|npm_|pypi-|hf_|dckr_pat_|AIza|GOCSPX-)(?=[\w-]{0,64}[A-Z\d])[\w-]{20,}|(?:SG\.|hvs\.|eyJ)[\w.-]{40,})/g;
+
+const SWITCH = /^(?:true|false|yes|no|on|off|none|null|nil|0|1|enabled|disabled|required|optional|[|>][+-]?|[[{])$/i;
+/** Base64 can begin with a slash too, but rarely with a folder of small letters. */
+const PATH = /^(?:~|\.\.?)\/\S*$|^\/[a-z][a-z._-]*(?:\/[\w.@-]*)*$|^[\w./-]+\.(?:pem|key|crt|json|txt|p12|jks|ya?ml)$/;
+const URL_START = /^[a-z][a-z0-9+.:-]{0,32}:\/\//i;
+const SHORTEST_RANDOM_LENGTH = 24;
+
+type Certainty = "certain" | "possible" | "unknown" | "harmless";
+
+/** @param name is that of a variable, an option, a parameter or a key of a file, in any spelling */
+export function isCredential(name: string, value: string): boolean {
+  if (value === "" || SWITCH.test(value) || PATH.test(value) || URL_START.test(value)) return false;
+  const certainty = certaintyOf(name);
+  if (certainty === "possible") return looksInvented(value);
+  return certainty === "unknown" ? looksRandom(value) : certainty === "certain";
+}
+
+/** Returns whether an option with this name is followed by a credential, and not by the next argument. */
+export function namesCredential(name: string): boolean {
+  return ["certain", "possible"].includes(certaintyOf(name));
+}
+
+function certaintyOf(name: string): Certainty {
+  const words = name
+    .replaceAll(/([a-z])([A-Z])/g, "$1 $2")
+    .toLowerCase()
+    .split(/[^a-z]+/)
+    .filter((word) => word !== "");
+  const index = words.findLastIndex((word) => PASSWORD.test(word) || SECRET.test(word) || AMBIGUOUS.test(word));
+  const [word = "", ...later] = words.slice(Math.max(index, 0));
+  const phrase = words.join(" ");
+  if (index === -1) return PUBLIC.test(phrase) || PROPERTIES.has(words.at(-1) ?? "") ? "harmless" : "unknown";
+  if (later.some((each) => PROPERTIES.has(each))) return "harmless";
+  // `--no-password` is a switch, and `proxy_pass` names a server.
+  if (/^(?:no|ask|skip|without|prompt) |^(?:proxy|fastcgi|uwsgi|grpc) pass$/.test(phrase)) return "harmless";
+  if (PASSWORD.test(word)) return "certain";
+  if (SECRET.test(word) || SECRET_KEY.test(words.slice(0, index + 1).join(" ")))
+    return later.length === 0 || word !== "token" ? "certain" : "possible";
+  return PUBLIC.test(phrase) ? "harmless" : "possible";
+}
+
+/** Names and settings are words with separators, and perhaps a small number: `customer_id`, `oauth2`, `eu-west-1`. */
+export function looksInvented(value: string): boolean {
+  if (value.length < 8 || /\s/.test(value)) return false;
+  const isWord = (part: string): boolean => /^(?:[a-z]{0,14}(?:[A-Z][a-z]{2,14})*|[A-Z]{1,14})\d{0,3}$/.test(part);
+  return !value.split(/[-_.:/,]/).every(isWord);
+}
+
+/** Hashes and UUIDs have letters of one case, and the names of classes change their case less often. */
+function looksRandom(value: string): boolean {
+  if (value.length < SHORTEST_RANDOM_LENGTH || !/^[\w+/-]+={0,2}$/.test(value)) return false;
+  const runs = value.match(/[a-z]+|[A-Z]+|\d+/g) ?? [];
+  return /[a-z]/.test(value) && /[A-Z]/.test(value) && /\d/.test(value) && runs.length > value.length * 0.45;
+}
