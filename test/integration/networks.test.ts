@@ -63,7 +63,7 @@ describe("addresses", () => {
   });
 
   test("a running VM holds its next fixed address until its restart, and the old one until its release ends", async (context) => {
-    const { succeed, fail, run, addressOf } = await prepare(context);
+    const { succeed, fail, run, addressOf, vmOf } = await prepare(context);
     await succeed("network create shop");
     await succeed("vm create db --image demo --network shop --address 10.150.0.4");
     await run("db", "node-1");
@@ -74,6 +74,7 @@ describe("addresses", () => {
       assert.match(await fail(`${create} ${address}`), /used by VM db/);
     await succeed("vm restart db");
     assert.equal(addressOf("db"), "10.150.0.5");
+    await run("db", "node-1", { observedRestartGeneration: vmOf("db").intent.restartGeneration });
     assert.match(await fail(`${create} 10.150.0.4`), /used by VM db/);
     await succeed("vm stop db");
     await succeed(`${create} 10.150.0.4`);

@@ -35,7 +35,7 @@ async function prepareNodes(context: TestContext) {
 }
 
 test("a port belongs to one VM or service, from the request on", async (context) => {
-  const { succeed, fail, run } = await prepareNodes(context);
+  const { succeed, fail, run, vmOf } = await prepareNodes(context);
   const create = (name: string, port: string) => `vm create ${name} --image demo --publish ${port}`;
   await succeed(create("web", "8080:80 --network shop"));
   for (const port of ["8080:81", "0.0.0.0:8080:80", "127.0.0.2:8080:80"])
@@ -52,6 +52,7 @@ test("a port belongs to one VM or service, from the request on", async (context)
   await succeed("vm update web --publish 8081:80");
   for (const port of ["8080:80", "8081:80"]) assert.match(await fail(create("other", port)), /used by VM web/);
   await succeed("vm restart web");
+  await run("web", "node-1", { observedRestartGeneration: vmOf("web").intent.restartGeneration });
   assert.match(await fail(create("other", "8080:80")), /used by VM web/, "its earlier settings may return");
   await succeed("vm stop web");
   await succeed(create("other", "8080:80"));
