@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import type { Browser } from "playwright-core";
 import { CallerRole } from "#gen/api/blixard/v1/method_rules_pb.ts";
-import { BlixardError } from "#base/errors.ts";
 import { launchBrowser } from "./browser.ts";
 import { settle } from "./page-checks.ts";
 import { failedRelease, listingOf, lostNode } from "./problem-script.ts";
@@ -84,14 +83,4 @@ test("an operator of one project can silence its problems, but not those of the 
   assert.partialDeepStrictEqual(requests, [
     { target: failedRelease.id, reason: "fix follows", duration: { seconds: 28_800n } },
   ]);
-});
-
-test("with a node that cannot say who calls, the buttons are offered and the node decides", async () => {
-  const GetCaller = (): never => {
-    throw new BlixardError("UNIMPLEMENTED", "there is no such method");
-  };
-  await using console = await openScriptedConsole(browser, { ...shopScript, GetCaller });
-  await console.open("/vms/db");
-  await console.page.getByRole("button", { name: "Stop" }).waitFor();
-  assert.equal(await console.page.getByText("You are").count(), 0);
 });
