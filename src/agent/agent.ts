@@ -42,6 +42,7 @@ import type { VmEnvironment } from "./vm/vm-environment.ts";
 import { changeVmSnapshots } from "#disks/node/vm-snapshots.ts";
 import type { VmSupervisor } from "./vm/vm-supervisor.ts";
 import { createVmTelemetry } from "./vm/vm-telemetry.ts";
+import { diskLimitOf } from "#disks/rules/copy-limits.ts";
 
 export interface AgentOptions extends Pick<VmEnvironment, "openGuestEndpoint">, Pick<NodeLeaseOptions, "witnessBind"> {
   /** When its `server` or what it offers to guests changes, the node registers again. */
@@ -355,7 +356,12 @@ function createVmAccess(
       const { assignment, machine } = requireVm(vmId);
       const sender =
         assignment && keepsCopy(assignment) ? (incomingCopyOf(assignment) ?? assignment.migration) : undefined;
-      if (channel === COPY_CHANNEL && sender?.fromNodeId === fromNodeId) return runtime.openCopy(vmId);
+      if (channel === COPY_CHANNEL && assignment !== undefined && sender?.fromNodeId === fromNodeId) {
+        return runtime.openCopy(vmId, (disk) => {
+          const latest = requireVm(vmId).assignment;
+          return diskLimitOf(latest !== undefined && keepsCopy(latest) ? latest : assignment, disk);
+        });
+      }
       const isExpected = assignment?.role === "receiver" && assignment.migration?.fromNodeId === fromNodeId;
       if (channel !== COPY_CHANNEL && isExpected && machine !== undefined)
         return machine.migration.openArrival(channel);

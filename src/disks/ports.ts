@@ -268,6 +268,8 @@ export interface ReceiverFiles extends Pick<SenderFiles, "writeBaseline" | "remo
   inspect(disk: string): Promise<DiskFacts>;
   /** This works also while the disk has a server. */
   readSize(disk: string): Promise<number>;
+  /** Returns the space that the file takes on this host. */
+  readUsedBytes(disk: string): Promise<number>;
   resize(disk: string, sizeBytes: number): Promise<void>;
   changeSnapshot(disk: string, action: "take" | "restore" | "discard", tag: string): Promise<void>;
   remove(disk: string): Promise<void>;

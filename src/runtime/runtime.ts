@@ -36,6 +36,7 @@ import type { LogFiles } from "./log-files.ts";
 import type { ConnectChannel, CopyRoute } from "./other-hosts.ts";
 import type { Volumes } from "#disks/protocol/volumes.ts";
 import type { SecretValues } from "#model/secret/vm-secrets.ts";
+import type { DiskLimits } from "#disks/rules/copy-limits.ts";
 
 export interface RuntimeCapabilities {
   readonly driver: RuntimeDriver;
@@ -138,8 +139,8 @@ export interface Runtime {
    * @throws BlixardError DISK_FULL, DISK_MISSING, TOOL_MISSING
    */
   keepCopy(request: CopyRequest, signal: AbortSignal): Promise<void>;
-  /** The other end of `COPY_CHANNEL`. @throws BlixardError VM_NOT_ON_NODE */
-  openCopy(vmId: string): Promise<Duplex>;
+  /** The other end of `COPY_CHANNEL`. It reads the limits for each request. @throws BlixardError VM_NOT_ON_NODE */
+  openCopy(vmId: string, limits: DiskLimits): Promise<Duplex>;
   /** Says whether the relay of the other host is connected to the lease server of this copy. */
   isCopyLeaseHeld(vmId: string): boolean;
   /** The other host can no longer write to the copy, and its guest gets no further lease. */

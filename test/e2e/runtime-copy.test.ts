@@ -25,6 +25,7 @@ import { waitFor } from "#test/support/wait-for.ts";
 import { succeeds } from "#base/waiting.ts";
 import { readBaseline } from "#disks/qemu/baseline-file.ts";
 import { vmDirectoryOf } from "#runtime/qemu/host/vm-directory.ts";
+import { UNKNOWN_DISK_LIMIT } from "#disks/rules/copy-limits.ts";
 
 const MEBIBYTE = 1024 * 1024;
 /** Each number is printed when it is on the disk. */
@@ -73,7 +74,12 @@ const readRoot = async (host: 0 | 1): Promise<string | undefined> =>
   (await readStart(join(scenes[host].vmsDir, request.vmId, "guest", "root.qcow2"))).split("\n")[0];
 
 function routeTo(host: Runtime, epoch: number): CopyRoute {
-  return { epoch, nodeId: "other", host: "127.0.0.1", connect: () => host.openCopy(request.vmId) };
+  return {
+    epoch,
+    nodeId: "other",
+    host: "127.0.0.1",
+    connect: () => host.openCopy(request.vmId, () => UNKNOWN_DISK_LIMIT),
+  };
 }
 
 /** Moves the guest to a host that has a complete copy, and whose disks are the copy from then on. */

@@ -35,6 +35,7 @@ import { createReceiverPorts } from "#disks/qemu/receiver-files.ts";
 import { createSenderFiles } from "#disks/qemu/sender-files.ts";
 import { withSharedDisks } from "#disks/qemu/shared-disks.ts";
 import { openSceneDevice, type SceneDevice } from "./scene-device.ts";
+import { type DiskLimit, UNKNOWN_DISK_LIMIT } from "#disks/rules/copy-limits.ts";
 
 export interface CopyScene extends AsyncDisposable {
   readonly hosts: readonly [CopyHost, CopyHost, CopyHost];
@@ -78,6 +79,8 @@ export class CopyHost {
   onCommand: (command: string, args?: Readonly<Record<string, unknown>>) => void = () => {};
   /** Stands for halting the guest. */
   whileHalted = (work: () => Promise<void>): Promise<void> => work();
+  /** The store allows this for its copy. */
+  limit: DiskLimit = UNKNOWN_DISK_LIMIT;
   readonly #vmsDir: string;
   readonly #request: Omit<CopyRequest, "epoch">;
   #server: CopyReceiver;
@@ -96,13 +99,16 @@ export class CopyHost {
 
   #createServer(): CopyReceiver {
     const files = createCopyFiles(() => createReceiverPorts(this.files, testCopyPorts));
-    return createCopyReceiver({
-      ...files,
-      prepare: async (request, signal) => {
-        const answer = await files.prepare(request, signal);
-        return (asked, data) => (this.#lastAnswer = answer(asked, data));
+    return createCopyReceiver(
+      {
+        ...files,
+        prepare: async (request, signal) => {
+          const answer = await files.prepare(request, signal);
+          return (...asked) => (this.#lastAnswer = answer(...asked));
+        },
       },
-    });
+      clock,
+    );
   }
 
   get qemu() {
@@ -123,7 +129,7 @@ export class CopyHost {
       epoch: this.#epoch,
       nodeId: "other",
       host: testCopyPorts.host,
-      connect: () => this.#server.open(this.files.vmId),
+      connect: () => this.#server.open(this.files.vmId, () => this.limit),
     };
   }
 

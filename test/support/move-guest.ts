@@ -2,6 +2,7 @@
 import { randomUUID } from "node:crypto";
 import type { LaunchRequest, Machine, Runtime } from "#runtime/runtime.ts";
 import { never, testCopyPorts } from "./qemu-scene.ts";
+import { UNKNOWN_DISK_LIMIT } from "#disks/rules/copy-limits.ts";
 
 let lastEpoch = 1;
 
@@ -11,7 +12,12 @@ export async function awaitGuest(to: Runtime, request: LaunchRequest, guest: Mac
   const epoch = ++lastEpoch;
   await guest.diskCopy.end();
   await to.keepCopy({ ...request, vmId, epoch }, never);
-  const route = { epoch, nodeId: "other", host: testCopyPorts.host, connect: () => to.openCopy(vmId) };
+  const route = {
+    epoch,
+    nodeId: "other",
+    host: testCopyPorts.host,
+    connect: () => to.openCopy(vmId, () => UNKNOWN_DISK_LIMIT),
+  };
   if (migration.hasDisks()) await guest.diskCopy.begin(route, {}, never);
   return to.launch({ ...request, vmId, instanceId: randomUUID(), hasDisks: true, arriving: migration.state }, never);
 }

@@ -17,7 +17,7 @@ import type { ServerPorts } from "../ports.ts";
 import { pageNameOf, parsePageRequest, selectPage } from "./pages.ts";
 import { registerImage, selectImages, showImage, type ShownImage } from "./register-image.ts";
 import { cannotBeTemplate, hasSecrets } from "#model/secret/vm-secrets.ts";
-import { refuseTemplateOfPrograms } from "#model/image/template.ts";
+import { refuseTemplateOfPrograms, requireSavedSize } from "#model/image/template.ts";
 
 const REPEATED_IDS =
   "A program in the guest has already sent telemetry. In all VMs from this template, it will use the same trace and span IDs. Save the guest before the program starts, or restart it in each VM with --renew-command.";
@@ -61,6 +61,7 @@ export function createTemplateHandler(ports: ServerPorts): ServiceImpl<typeof Te
       }
       await using saved = await machinesOf(id).saveGuest(id, signal);
       const savedBytes = saved.files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+      requireSavedSize(intent, savedBytes);
       checkImport(cache.snapshot(), { project, name }, savedBytes);
       const guest = { ...saved.guest, spec, fromImage: request.fromImage };
       const header = { project, name, operationId, base, guest, files: saved.files };

@@ -160,7 +160,7 @@ function createVmReads(ports: ServerPorts) {
 }
 
 /** The node of the VM answers these methods, because it has the snapshots, the log and the console. */
-function createMachineCalls({ machinesOf, cache, clock, newOperationId }: ServerPorts) {
+function createMachineCalls({ machinesOf, placements, cache, clock, newOperationId }: ServerPorts) {
   const find = ({ vm, project }: VmRequest): Vm => findVm(cache.snapshot(), vm, project);
   const withinQuota = createSnapshotQuota(cache, clock);
 
@@ -178,7 +178,8 @@ function createMachineCalls({ machinesOf, cache, clock, newOperationId }: Server
       // The node checks this too, but it may not have heard of a new volume yet.
       if (kind !== "delete") requireSteadyVolumes({ ...intent, disks: volumesOf(vm) });
       const wanted = { kind, name, operationId };
-      const send = () => machinesOf(intent.id).changeSnapshots(intent.id, wanted);
+      const send = () =>
+        placements.recordSnapshot(intent.id, wanted, () => machinesOf(intent.id).changeSnapshots(intent.id, wanted));
       return { snapshot: vmSnapshotMapping.toWire(await withinQuota(intent, wanted, send, signal)) };
     };
 

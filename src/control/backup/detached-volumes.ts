@@ -27,7 +27,8 @@ export function withFile(
   const set = newDiskSet({ ...file, ownerId: volume.metadata.id, state, reason: "a backup was restored" });
   const others = dataOf(volume).diskSets.filter(({ nodeId }) => nodeId !== file.nodeId);
   const isComplete = state === "current";
-  return withData(volume, { hasData: isComplete, diskSets: [...others, { ...set, hasData: isComplete }] });
+  const diskSets = [...others, { ...set, hasData: isComplete }];
+  return withData(volume, { hasData: isComplete, diskSets, peakSnapshotCount: 0 });
 }
 
 /** A volume in the trash is not found. */

@@ -1,4 +1,4 @@
-/** Accepts users' requests to move a running VM, to cancel that, or to compare its copies. The nodes do the rest. */
+/** Accepts users' requests to move a running VM, to cancel that, to compare its copies, or to change its snapshots. The nodes do the rest. */
 import { vmAdmit } from "#gen/telemetry/spans.ts";
 import { parseNodeId, parseVmReference } from "#model/names.ts";
 import { beginMigration } from "#model/vm/vm-migration.ts";
@@ -9,6 +9,7 @@ import type { PlacementRepository } from "#store/repositories/placement-reposito
 import { recordsOf } from "#store/writes/placement-write.ts";
 import { type AdmissionOptions, admit, type AdmittedOperation } from "../admission.ts";
 import { planScrub } from "#disks/leader/plan-scrub.ts";
+import { createSnapshotRecorder, type RecordSnapshot } from "#disks/leader/requested-snapshots.ts";
 import type { Request } from "../request.ts";
 import { planCancellation, planMigration } from "./plan-migration.ts";
 
@@ -23,10 +24,11 @@ export interface PlacementRequests {
   migrate(request: AboutVm & { readonly node: string }, signal?: AbortSignal): Promise<Vm>;
   cancelMigration(request: AboutVm, signal?: AbortSignal): Promise<Vm>;
   scrub(request: AboutVm & { readonly repair: boolean }, signal?: AbortSignal): Promise<Vm>;
+  readonly recordSnapshot: RecordSnapshot;
 }
 
 export interface PlacementRequestsOptions extends AdmissionOptions {
-  readonly repository: Pick<PlacementRepository, "request">;
+  readonly repository: Pick<PlacementRepository, "request" | "change">;
   readonly maximumVmsPerNode: number;
 }
 
@@ -69,5 +71,6 @@ export function createPlacementRequests(options: PlacementRequestsOptions): Plac
       accept("cancel the migration of", request, {}, signal, (vm, { timeMs }) => planCancellation(vm, timeMs)),
     scrub: ({ repair, ...request }, signal) =>
       accept("scrub", request, { repair }, signal, (vm, { timeMs }) => planScrub(vm, repair, timeMs)),
+    recordSnapshot: createSnapshotRecorder(options),
   };
 }

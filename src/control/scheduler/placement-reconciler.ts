@@ -22,7 +22,7 @@ import type { TraceContext } from "#base/trace-context.ts";
 import { liveDisksOn, moveVm, newPlacement } from "#model/vm/move-vm.ts";
 import { newestOperation } from "#model/vm/vm-assignments.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
-import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
+import type { VmDiskCopy, VmPlacement } from "#model/vm/vm-placement.ts";
 import type { VmIntent, VmRequest, VmStatus } from "#model/vm/vm.ts";
 import { addPlacement } from "#model/vm/vm-history.ts";
 import type { StoredIntent, StoreView } from "#store/cache/store-view.ts";
@@ -45,6 +45,7 @@ import {
 import type { PlacementDecision } from "./plan-placements.ts";
 import { planWaitSpan } from "#model/telemetry/vm-wait.ts";
 import { intentAttributes } from "#model/telemetry/vm-attributes.ts";
+import { firstRequestedSnapshots } from "#disks/leader/requested-snapshots.ts";
 
 /** The rest are handled in the next pass, which starts immediately and sees VMs that were lost meanwhile. */
 const MAXIMUM_DECISIONS_PER_PASS = 2000;
@@ -139,7 +140,8 @@ export function createPlacementReconciler(options: ReconcilerOptions): Reconcile
         if (isKnown(decision, candidate, clock.now())) continue;
         const next = { ...(placement?.value ?? newPlacement(vmId, 0)), nodeId: decision.nodeId };
         const mayHaveRun = view().backups.jobs.get(vm.value.restoreJobId ?? "")?.restore?.mayBeComplete === true;
-        news.push({ ...candidate, decision, mayHaveRun, request: freshRequest(view(), vm.value, next, undefined) });
+        const first = { mayHaveRun, requestedSnapshots: firstRequestedSnapshots(view()) };
+        news.push({ ...candidate, ...first, decision, request: freshRequest(view(), vm.value, next, undefined) });
         if (news.length < DECISIONS_PER_WRITE) continue;
         steps.push(await write(pass, news));
         decisions += news.length;
@@ -190,7 +192,7 @@ function candidateOf(view: StoreView, vmId: string, planned: PlannedMove | undef
   return { records: recordsOf(view, vmId), move, status: move && view.status(move.fromNodeId, vmId)?.value };
 }
 
-interface Decided extends Candidate {
+interface Decided extends Candidate, Pick<VmPlacement, "requestedSnapshots"> {
   readonly decision: PlacementDecision;
   /** A recovered store repeats the restore that creates the VM, so a node may have its disks already. */
   readonly mayHaveRun: boolean;
@@ -292,13 +294,14 @@ function beginAttempt(
 }
 
 function planWrite(
-  { records, decision, move, status, request, mayHaveRun }: Decided,
+  { records, decision, move, status, request, mayHaveRun, requestedSnapshots }: Decided,
   trace: TraceContext,
   timeMs: number,
 ): PlacementWrite {
   const { vmId, nodeId, refusals, choiceCount, passedOver } = decision;
   const stored = records.placement?.value ?? {
     ...newPlacement(vmId, timeMs),
+    requestedSnapshots,
     ...(mayHaveRun && { recoveryTimeMs: timeMs }),
   };
   const before = { ...stored, attempts: stored.attempts + 1 };

@@ -19,6 +19,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { type PlacementWrite, recordsOf } from "#store/writes/placement-write.ts";
 import { planReturn } from "#disks/leader/go-back.ts";
 import { planAttachments } from "#disks/leader/plan-attachments.ts";
+import { followRequestedSnapshots } from "#disks/leader/requested-snapshots.ts";
 import { withoutUnreachable } from "#disks/leader/plan-volumes.ts";
 import { freshRequest } from "../scheduler/fresh-request.ts";
 import { damageOf } from "../scheduler/plan-moves.ts";
@@ -43,7 +44,8 @@ export function planVm(
   const staying = failure === undefined ? stored : callOffMigration(stored, failure, timeMs);
   const attachments = planAttachments(view, { ...vm, placement: staying }, timeMs);
   const leaving = followLeaving(view, intent, attachments.placement, timeMs);
-  const placement = followDiskSets(view, { ...vm, placement: leaving }, timeMs, hasExpired);
+  const recorded = followRequestedSnapshots(view, { ...vm, placement: leaving });
+  const placement = followDiskSets(view, { ...vm, placement: recorded }, timeMs, hasExpired);
   const assigned = records.assignments.get(placement.nodeId ?? "")?.value;
   const isBehind = assigned?.generation !== intent.generation || stored.isLeaving !== placement.isLeaving;
   // A VM that a drain takes away gets the request on its next node.

@@ -122,9 +122,9 @@ function restoreVm(view: StoreView, entry: VmEntry, set: DiskSet, restore: Trash
   const diskSets = expireWithOwner(entry.placement.diskSets, undefined);
   const disks = diskSets.find(({ id, nodeId }) => id === set.id && nodeId === set.nodeId);
   const destination = { nodeId: set.nodeId, disks, epoch: nextEpoch(entry.placement), timeMs, move: undefined };
-  const { volumes, recoveryTimeMs, guestReports } = entry.placement;
+  const { volumes, recoveryTimeMs, guestReports, requestedSnapshots } = entry.placement;
   const placement = moveVm(
-    { ...newPlacement(intent.id, timeMs), diskSets, volumes, recoveryTimeMs, guestReports },
+    { ...newPlacement(intent.id, timeMs), diskSets, volumes, recoveryTimeMs, guestReports, requestedSnapshots },
     destination,
     undefined,
   );

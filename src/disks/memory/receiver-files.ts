@@ -77,6 +77,7 @@ function createReceiverFiles(daemon: Daemon, vmId: string): ReceiverFiles {
     checkTables: async () => undefined,
     inspect: (disk) => daemon.wait("call").then(() => factsOf(openAtRest(disk))),
     readSize: async (disk) => open(disk).sizeBytes,
+    readUsedBytes: async () => 0,
     resize: (disk, sizeBytes) => daemon.beforeChange().then(() => void (openAtRest(disk).sizeBytes = sizeBytes)),
     changeSnapshot: async (disk, action, tag) => (openAtRest(disk), changeFiles(daemon, vmId, [disk], action, tag)),
     remove,

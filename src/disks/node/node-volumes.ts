@@ -10,7 +10,9 @@ import { createSlots } from "#base/slots.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { pause } from "#base/waiting.ts";
 import { completeFilesOf, dataOf, incomingFilesOf, volumeKind, type VolumeObject } from "#kinds/declared/volume.ts";
+import { maximumFileBytes } from "../rules/copy-limits.ts";
 import { type DiskSet, isLive, isUnconfirmedFile } from "../rules/disk-set.ts";
+import { MAXIMUM_SNAPSHOTS } from "../rules/vm-snapshot.ts";
 import type { VolumeFile, VolumeOwner } from "../rules/vm-volumes.ts";
 import { connectedPair } from "../protocol/copy-session.ts";
 import { receiveFile, sendFile } from "../protocol/file-session.ts";
@@ -62,9 +64,11 @@ export async function followVolumeFiles(options: NodeVolumesOptions, stopped: Ab
       const sources = sourcesOf(volume);
       const source = sources[attempt % sources.length];
       if (source === undefined) return;
+      const { peakSnapshotCount: snapshotCount = MAXIMUM_SNAPSHOTS } = dataOf(volume);
+      const maximumBytes = maximumFileBytes({ sizeBytes: Number(volume.spec.sizeBytes), snapshotCount });
       await slots.run(signal, async () => {
         const stream = await peerNodes.connect(file.volumeId, source)(VOLUME_CHANNEL);
-        await receiveFile({ files, file, stream, clock, signal });
+        await receiveFile({ files, file: { ...file, maximumBytes }, stream, clock, signal });
       });
     }
     const exists = await files.has(file);

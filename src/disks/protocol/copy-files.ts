@@ -10,6 +10,7 @@ import type { BlockDevice, DiskRanges, ReceiverFiles, ReceiverPorts, ServerAddre
 import { findDisputedDisks, noSnapshots, type SnapshotRecord, withDiskTags } from "../rules/vm-snapshot.ts";
 import { copiedDisksOf, hasArrived, volumeDisksOf } from "../rules/vm-volumes.ts";
 import { answerComparison } from "./compare-disks.ts";
+import type { CopyLimiter } from "./copy-limiter.ts";
 import type { CopyFiles } from "./copy-receiver.ts";
 import {
   type CopiedDisk,
@@ -30,6 +31,11 @@ interface KeptCopy extends Writers {
   readonly disks: readonly string[];
   /** Volumes that arrive may have these files. */
   readonly incoming: readonly string[];
+}
+
+/** A request of the other host works on this. */
+interface LimitedCopy extends KeptCopy {
+  readonly limiter: CopyLimiter;
 }
 
 const ROOT = "root";
@@ -53,7 +59,7 @@ export function createCopyFiles(portsOf: (vmId: string) => ReceiverPorts): CopyF
       // The copy of a move has no successor that could need it.
       const baseline = { epoch: request.epoch, disks: disks.map((name) => ({ name })) };
       await (spec.diskCopies > 1 ? copy.files.writeBaseline(baseline) : copy.files.removeBaseline());
-      return (...asked) => answer(copy, ...asked);
+      return (asked, data, limiter) => answer({ ...copy, limiter }, asked, data);
     },
     findDamage: (vmId, onlyDisks) => writersOf(vmId).files.findDamage(onlyDisks),
     checkTables: (vmId, onlyDisks) => writersOf(vmId).files.checkTables(onlyDisks),
@@ -120,8 +126,8 @@ async function dropOtherFiles(copy: KeptCopy): Promise<void> {
   }
 }
 
-async function answer(copy: KeptCopy, request: SessionRequest, data: Buffer): Promise<SessionAnswer | void> {
-  const { files } = copy;
+async function answer(copy: LimitedCopy, request: SessionRequest, data: Buffer): Promise<SessionAnswer | void> {
+  const { files, limiter } = copy;
   const inspect = async (name: string): Promise<CopiedDisk> => ({ name, ...(await files.inspect(name)) });
   switch (request.kind) {
     case "reset":
@@ -129,6 +135,7 @@ async function answer(copy: KeptCopy, request: SessionRequest, data: Buffer): Pr
       return { disks: await Promise.all(copy.disks.map(inspect)), continued: copy.continued };
     case "expect": {
       const name = incomingName(request.disk);
+      await limiter.requireSize(name, request.sizeBytes);
       await endServers(copy, [name]);
       await files.createEmpty(name, request.sizeBytes);
       return { disks: [await inspect(name)] };
@@ -140,7 +147,8 @@ async function answer(copy: KeptCopy, request: SessionRequest, data: Buffer): Pr
       return resize(copy, request);
     case "snapshot": {
       const { action, tag } = request;
-      return whileAtRest(copy, request.disks, async (name) => {
+      return whileAtRest(copy, [...new Set(request.disks)], async (name) => {
+        if (action === "take") await limiter.requireSnapshot(name, tag, (await files.inspect(name)).tags);
         if (action === "discard" && !(await files.inspect(name)).tags.includes(tag)) return;
         await files.changeSnapshot(name, action, tag);
       });
@@ -173,8 +181,14 @@ async function keepRecord(copy: KeptCopy, received: SnapshotRecord): Promise<voi
   await files.writeSnapshotRecord(record);
 }
 
-function resize(copy: KeptCopy, request: { readonly disk: string; readonly sizeBytes: number }): Promise<void> {
-  return whileAtRest(copy, [request.disk], (name) => copy.files.resize(name, request.sizeBytes));
+async function resize(
+  copy: LimitedCopy,
+  request: { readonly disk: string; readonly sizeBytes: number },
+): Promise<void> {
+  const { disk, sizeBytes } = request;
+  requireFile(copy, disk);
+  if (sizeBytes > (await copy.files.readSize(disk))) await copy.limiter.requireSize(disk, sizeBytes);
+  await whileAtRest(copy, [disk], (name) => copy.files.resize(name, sizeBytes));
 }
 
 /** The work needs the files for itself, and may make them smaller. */
@@ -188,7 +202,10 @@ async function whileAtRest(
   const damage = await copy.files.findDamage();
   if (damage !== undefined) throw new BlixardError("DISK_MISSING", damage);
   await copy.files.forgetSizes();
-  await Promise.all(names.map(work));
+  // The next request must not begin while one of them is still at work.
+  const works = names.map(work);
+  await Promise.allSettled(works);
+  await Promise.all(works);
 }
 
 function hasFile({ disks, incoming }: KeptCopy, name: string): boolean {
@@ -199,7 +216,7 @@ function requireFile(copy: KeptCopy, name: string): void {
   if (!hasFile(copy, name)) throw new BlixardError("DISK_MISSING", `the copy has no disk ${name}`);
 }
 
-async function clientOf(copy: KeptCopy, name: string): Promise<BlockDevice> {
+async function clientOf(copy: LimitedCopy, name: string): Promise<BlockDevice> {
   requireFile(copy, name);
   const server = await ensureServer(copy, name);
   const client = copy.clients.get(name) ?? (await copy.servers.connect(server));
@@ -207,12 +224,13 @@ async function clientOf(copy: KeptCopy, name: string): Promise<BlockDevice> {
   return client;
 }
 
-async function ensureServer(copy: KeptCopy, name: string): Promise<ServerAddress> {
+async function ensureServer(copy: LimitedCopy, name: string): Promise<ServerAddress> {
   return copy.servers.find(name) ?? replaceServer(copy, name);
 }
 
-async function replaceServer(copy: KeptCopy, name: string): Promise<ServerAddress> {
+async function replaceServer(copy: LimitedCopy, name: string): Promise<ServerAddress> {
   await endServers(copy, [name]);
+  if (name !== LEASE_SERVER) await copy.limiter.requireSpace(name, await copy.files.readUsedBytes(name));
   return copy.servers.start(name);
 }
 

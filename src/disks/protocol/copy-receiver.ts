@@ -3,10 +3,12 @@
  * hosts in order, and refuses late ones. The guests' own writes do not pass through here.
  */
 import type { Duplex } from "node:stream";
+import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { volumeDisksOf } from "../rules/vm-volumes.ts";
 import type { CopyRequest, Runtime } from "#runtime/runtime.ts";
 import { createVmQueues } from "#runtime/vm-queues.ts";
+import { type CopyLimiter, createCopyLimiter } from "./copy-limiter.ts";
 import { connectedPair, serveCopySession, type SessionAnswer, type SessionRequest } from "./copy-session.ts";
 
 export interface CopyReceiver {
@@ -40,7 +42,7 @@ export interface CopyFiles {
   forgetFiles(vmId: string): Promise<void>;
 }
 
-type Answer = (request: SessionRequest, data: Buffer) => Promise<SessionAnswer | void>;
+type Answer = (request: SessionRequest, data: Buffer, limiter: CopyLimiter) => Promise<SessionAnswer | void>;
 
 interface KeptCopy extends Pick<CopyRequest, "epoch" | "spec"> {
   readonly answer: Answer;
@@ -51,7 +53,7 @@ interface KeptCopy extends Pick<CopyRequest, "epoch" | "spec"> {
 
 const READS: ReadonlySet<SessionRequest["kind"]> = new Set(["ticket", "windows", "hash"]);
 
-export function createCopyReceiver(files: CopyFiles): CopyReceiver {
+export function createCopyReceiver(files: CopyFiles, clock: Clock): CopyReceiver {
   const copies = new Map<string, KeptCopy>();
   const inOrder = createVmQueues();
   let sessionCount = 0;
@@ -77,11 +79,12 @@ export function createCopyReceiver(files: CopyFiles): CopyReceiver {
         copies.set(vmId, { sessions: new Set(), changingSession: 0, ...copies.get(vmId), epoch, spec, answer });
       });
     },
-    async open(vmId) {
+    async open(vmId, limits) {
       const { sessions } = copies.get(vmId) ?? {};
       if (sessions === undefined) throw new BlixardError("VM_NOT_ON_NODE", `there is no copy of VM ${vmId} here`);
       const session = ++sessionCount;
       const restIfIdle = (): void => (copies.get(vmId)?.sessions.size ? undefined : files.onIdle(vmId));
+      const limiter = createCopyLimiter(limits, clock, () => stream.destroyed);
       const stream: Duplex = serveLocally((epoch, request, data) =>
         inOrder(vmId, async () => {
           const copy = copies.get(vmId);
@@ -93,7 +96,7 @@ export function createCopyReceiver(files: CopyFiles): CopyReceiver {
           if (request.kind === "expect" || request.kind === "stage")
             requireArriving(copy, request.disk, request.attempt);
           if (isChange) copies.set(vmId, { ...copy, changingSession: session });
-          return copy.answer(request, data).finally(restIfIdle);
+          return copy.answer(request, data, limiter).finally(restIfIdle);
         }),
       );
       sessions.add(stream);

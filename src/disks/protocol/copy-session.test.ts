@@ -7,6 +7,7 @@ import { createManualClock } from "#test/support/manual-clock.ts";
 import type { CopyRequest } from "#runtime/runtime.ts";
 import { type CopyFiles, createCopyReceiver, serveLocally } from "./copy-receiver.ts";
 import { connectedPair, openCopySession, serveCopySession } from "./copy-session.ts";
+import { UNKNOWN_DISK_LIMIT } from "../rules/copy-limits.ts";
 
 test("answers do not pile up in memory if the other node does not read them", async () => {
   const [far, near] = connectedPair();
@@ -37,14 +38,14 @@ test("a size is refused if the list of its windows would not fit into an answer"
 
 test("the copy of a VM refuses requests without an epoch or an attempt", async (context) => {
   const files: Partial<CopyFiles> = { prepare: async () => async () => {}, onIdle() {} };
-  const server = createCopyReceiver(files as CopyFiles);
+  const server = createCopyReceiver(files as CopyFiles, createManualClock());
   await server.keep({ vmId: "vm", epoch: 1, spec: parseVmSpec({ image: "demo" }) } as CopyRequest, context.signal);
   for (const [route, why] of [
     [{}, /for another copy/],
     [{ epoch: 1 }, /does not expect/],
   ] as const) {
     using session = openCopySession(
-      { ...route, connect: () => server.open("vm") },
+      { ...route, connect: () => server.open("vm", () => UNKNOWN_DISK_LIMIT) },
       createManualClock(),
       context.signal,
     );

@@ -7,13 +7,13 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { atMost, unlessAborted } from "#base/waiting.ts";
 import type { VolumeFile } from "../rules/vm-volumes.ts";
-import type { VolumeFiles } from "./volumes.ts";
+import type { IncomingFile, VolumeFiles } from "./volumes.ts";
 import { SNAPSHOT_TIMEOUT_MS } from "./catch-up.ts";
 import { openCopySession, serveCopySession } from "./copy-session.ts";
 
-export interface FileTransfer {
+export interface FileTransfer<File = VolumeFile> {
   readonly files: VolumeFiles;
-  readonly file: VolumeFile;
+  readonly file: File;
   /** It is closed afterwards. */
   readonly stream: Duplex;
   readonly clock: Clock;
@@ -34,7 +34,7 @@ export async function sendFile({ files, file, stream, clock, signal }: FileTrans
 }
 
 /** @throws BlixardError DISK_FULL, NODE_UNREACHABLE; the signal's reason */
-export async function receiveFile({ files, file, stream, clock, signal }: FileTransfer): Promise<void> {
+export async function receiveFile({ files, file, stream, clock, signal }: FileTransfer<IncomingFile>): Promise<void> {
   let last: Promise<unknown> | undefined;
   const ended = serveCopySession(stream, async (_epoch, request, data) => {
     const isExpected = !stream.destroyed && "disk" in request && request.disk === file.diskSetId;

@@ -20,6 +20,11 @@ export interface StagedArchive {
   readonly signal: AbortSignal;
 }
 
+export interface IncomingFile extends VolumeFile {
+  /** The sender is not trusted, so the file may take only this much space. */
+  readonly maximumBytes: number;
+}
+
 export interface Volumes extends VolumeFiles {
   /**
    * Puts the volume's file, or an empty one if it has no data, beside the VM's disks. It becomes one of them with the next
@@ -73,8 +78,8 @@ export interface VolumeFiles {
   writeOwner(file: VolumeFile, owner: VolumeOwner): Promise<void>;
   /** Makes the other host's incoming file equal. Requests name it by its disk set. @throws BlixardError DISK_MISSING */
   send(file: VolumeFile, session: CopySession): Promise<void>;
-  /** Answers such a request. With `stage`, the file is complete. @throws BlixardError DISK_FULL */
-  receive(file: VolumeFile, request: SessionRequest, data: Buffer): Promise<SessionAnswer | void>;
+  /** Answers such a request. With `stage`, the file is complete. @throws BlixardError DISK_FULL, QUOTA_EXCEEDED */
+  receive(file: IncomingFile, request: SessionRequest, data: Buffer): Promise<SessionAnswer | void>;
   remove(file: VolumeFile): Promise<void>;
   /** Removes what a transfer has left. A complete file stays. */
   removePartial(file: VolumeFile): Promise<void>;

@@ -8,7 +8,7 @@ import { createManualClock } from "#test/support/manual-clock.ts";
 import { connectedPair } from "../protocol/copy-session.ts";
 import { receiveFile, sendFile } from "../protocol/file-session.ts";
 import type { VolumeFiles } from "../protocol/volumes.ts";
-import { createVolumeFiles, findVolumeFile, moveToVolumeFile } from "./volume-files.ts";
+import { createVolumeFiles, findVolumeFile, moveToVolumeFile, prepareIncoming } from "./volume-files.ts";
 import { createFileTransfer } from "./file-transfer.ts";
 
 const MEBIBYTE = 2 ** 20;
@@ -26,7 +26,7 @@ async function setUp(context: TestContext) {
   const there = await createHost(context);
   await writeFile(join(here.vmsDir, "disk"), content);
   await moveToVolumeFile(here.vmsDir, file, join(here.vmsDir, "disk"));
-  const shared = { file, clock: createManualClock(), signal: context.signal };
+  const shared = { file: { ...file, maximumBytes: 20 * MEBIBYTE }, clock: createManualClock(), signal: context.signal };
 
   /** @param onData sees the data of each request before it is written */
   async function transfer(onData: (data: Buffer) => void = () => {}): Promise<void> {
@@ -94,6 +94,25 @@ test("a file that has changed on its way is not kept", async (context) => {
     { code: "NODE_UNREACHABLE" },
   );
   assert.equal(await there.has(file), false);
+});
+
+test("a sender cannot make a file larger than its volume allows, with large writes or with scattered bytes", async (context) => {
+  const { there, shared } = await setUp(context);
+  const scattered = Array.from({ length: 1000 }, (_, index) => ({ offset: index * 8192, length: 1, isZero: true }));
+  for (const ranges of [[{ offset: 0, length: 4 * MEBIBYTE, isZero: true }], scattered]) {
+    await there.removePartial(file);
+    await assert.rejects(
+      async () => {
+        for (let start = 0; start < 100 * MEBIBYTE; start += 10 * MEBIBYTE) {
+          const moved = ranges.map((range) => ({ ...range, offset: start + range.offset }));
+          await there.receive(shared.file, { kind: "write", disk: file.diskSetId, ranges: moved }, Buffer.alloc(0));
+        }
+      },
+      { code: "QUOTA_EXCEEDED" },
+    );
+    const { blocks } = await stat(await prepareIncoming(there.vmsDir, file));
+    assert.ok(blocks > 0 && blocks * 512 <= shared.file.maximumBytes);
+  }
 });
 
 test("a node that stays silent is given up, so that another one can be asked", async (context) => {

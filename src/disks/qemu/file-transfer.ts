@@ -1,12 +1,18 @@
 /** Compares the files of detached volumes byte by byte, so their snapshots go along, and no program has to parse them. */
 import { constants, type FileHandle, open, rm } from "node:fs/promises";
 import { BlixardError } from "#base/errors.ts";
+import { approximateSize } from "#base/quantity.ts";
 import { isDiskFull } from "#base/system-error.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import type { VolumeFiles } from "../protocol/volumes.ts";
 import { findVolumeFile, moveToVolumeFile, prepareIncoming } from "./volume-files.ts";
 import { answerComparison, countDifferences, sendDifferences, withoutLock } from "../protocol/compare-disks.ts";
+import type { ByteRange } from "#nbd/nbd-client.ts";
 import type { BlockDevice } from "../ports.ts";
+import { usedBytesOf } from "./vm-disks.ts";
+
+/** A write of a single byte takes a whole block, and one that is not aligned takes a block at each end. */
+const BLOCK_BYTES = 4096;
 
 export function createFileTransfer(vmsDir: string): Pick<VolumeFiles, "send" | "receive"> {
   return {
@@ -26,6 +32,7 @@ export function createFileTransfer(vmsDir: string): Pick<VolumeFiles, "send" | "
         if (request.kind === "stage") return await moveToVolumeFile(vmsDir, file, path);
         await using handle = await open(path, constants.O_RDWR | constants.O_CREAT, 0o600);
         if (request.kind === "resize") return await handle.truncate(request.sizeBytes);
+        if (request.kind === "write") await requireRoom(handle, request.ranges, file.maximumBytes);
         return await answerComparison(await deviceOf(handle), request, data);
       } catch (error) {
         // Otherwise, the disk would stay full, and the guests of this node could not write.
@@ -34,6 +41,13 @@ export function createFileTransfer(vmsDir: string): Pick<VolumeFiles, "send" | "
       }
     },
   };
+}
+
+async function requireRoom(handle: FileHandle, ranges: readonly ByteRange[], maximumBytes: number): Promise<void> {
+  const addedBytes = ranges.reduce((sum, { length }) => sum + length + 2 * BLOCK_BYTES, 0);
+  if (usedBytesOf(await handle.stat()) + addedBytes <= maximumBytes) return;
+  const limit = approximateSize(maximumBytes);
+  throw new BlixardError("QUOTA_EXCEEDED", `the other node sends more than the ${limit} that this volume can take`);
 }
 
 async function deviceOf(handle: FileHandle): Promise<BlockDevice> {

@@ -1,5 +1,5 @@
 /** The files and servers of a copy, with qemu-img and qemu-nbd. */
-import { mkdir, rename, rm } from "node:fs/promises";
+import { mkdir, rename, rm, stat } from "node:fs/promises";
 import { replaceDurableFile, syncDirectory } from "#process/durable-file.ts";
 import { findTool } from "#process/find-tool.ts";
 import { vmDirectoryOf } from "#runtime/qemu/host/vm-directory.ts";
@@ -20,6 +20,7 @@ import {
   exists,
   OVERLAY_NAME,
   readVirtualSize,
+  usedBytesOf,
   withStorageErrors,
 } from "./vm-disks.ts";
 import { adoptStaged, ensureEmptyDisk, pathOfDisk, removeArrivals, stagedName } from "./volume-files.ts";
@@ -52,6 +53,7 @@ export function createReceiverPorts(files: VmFiles, ports: CopyPorts): ReceiverP
     checkTables: (onlyDisks) => checkTables(files, onlyDisks),
     inspect: (disk) => inspectWithoutSetTags(files, disk),
     readSize: (disk) => readVirtualSize(pathOfDisk(files, disk), "qcow2"),
+    readUsedBytes: async (disk) => usedBytesOf(await stat(pathOfDisk(files, disk))),
     async resize(disk, sizeBytes) {
       await qemuImgOnDisk(files, ["resize", "-q", "--shrink"], disk, [String(sizeBytes)]);
     },

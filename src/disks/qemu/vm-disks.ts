@@ -189,6 +189,14 @@ export async function readVirtualSize(path: string, format: "raw" | "qcow2"): Pr
   }
 }
 
+/** `stat` counts in this unit on every file system. */
+const STAT_BLOCK_BYTES = 512;
+
+/** Returns the space that a sparse file takes. */
+export function usedBytesOf({ blocks }: { readonly blocks: number }): number {
+  return blocks * STAT_BLOCK_BYTES;
+}
+
 /** @throws BlixardError DISK_FULL, DATA_DIRECTORY_UNUSABLE; other errors of `work` */
 export async function withStorageErrors(work: () => Promise<void>): Promise<void> {
   try {

@@ -75,6 +75,7 @@ export const noSnapshots: SnapshotRecord = {
 };
 
 export const MAXIMUM_SNAPSHOTS = 32;
+const TAG_PREFIX = "blixard-";
 /** Only their number limits the changes that are remembered, because a wrong clock must not let a restore happen twice. */
 const MAXIMUM_CHANGES = 1000;
 
@@ -120,8 +121,12 @@ export function planSnapshot(
   }
   const tagCount = record.tagCount + 1;
   // The number alone would not be enough: the record may have been deleted, or be older than the disks.
-  const tag = `blixard-${tagCount}-${timeMs}`;
+  const tag = `${TAG_PREFIX}${tagCount}-${timeMs}`;
   return { record: { ...record, tagCount, discarded: [...record.discarded, tag] }, tag };
+}
+
+export function isSnapshotTag(tag: string): boolean {
+  return tag.startsWith(TAG_PREFIX);
 }
 
 /** The disks have the snapshot. */

@@ -15,6 +15,7 @@ import {
   newDiskSet,
   retireDiskSet,
 } from "../rules/disk-set.ts";
+import { peakSnapshotCountOf } from "../rules/copy-limits.ts";
 import { currentDiskCopy, nextDiskCopyOf } from "../rules/disk-copy.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
@@ -185,7 +186,9 @@ export function followVmReport(
     // A recovered store may have found the file of this very detach.
     const others = data.diskSets.filter((set) => set.nodeId !== nodeId || set.id !== change.diskSetId);
     const diskSets = [...others, releasedFileOf(disk, { nodeId, timeMs })];
-    return { placement: next, volume: withData(volume, { diskSets }) };
+    // A user can go back to an older file, which has the snapshots of an earlier VM.
+    const peakSnapshotCount = others.some(isRestorableFile) ? undefined : peakSnapshotCountOf(placement);
+    return { placement: next, volume: withData(volume, { diskSets, peakSnapshotCount }) };
   }
   if (sourceSetIdOn(data, nodeId) !== disk.volume.sourceSetId) return undefined;
   // A user has just sent other files, with which the next attempt begins.
@@ -194,7 +197,8 @@ export function followVmReport(
   const others = data.diskSets.filter((set) => copy !== undefined || set.nodeId !== nodeId || !isLive(set));
   const cause = { reason: `the volume was attached to VM ${intent.name}`, timeMs };
   const diskSets = changeDiskSets(others, (set) => retireDiskSet(set, cause));
-  return { placement: next, volume: withData(volume, { vmId: intent.id, hasData: true, diskSets }) };
+  const taken = { vmId: intent.id, hasData: true, diskSets, peakSnapshotCount: undefined };
+  return { placement: next, volume: withData(volume, taken) };
 }
 
 const NODE_STEPS = {

@@ -17,7 +17,7 @@
 export const OLDEST_RELEASE = "0.2.0";
 
 /** This program announces it. A peer that announces none has level 0. */
-export const FEATURE_LEVEL = 2;
+export const FEATURE_LEVEL = 3;
 
 interface UpgradeFeature {
   readonly level: number;
@@ -39,6 +39,12 @@ export const upgradeFeatures = {
     since: "0.3.0",
     reason:
       "A server of 0.2.0 ignores the verdict about a node that holds a lease, unless the verdict names that lease. So verdicts still do.",
+  },
+  copyLimits: {
+    level: 3,
+    since: "0.3.0",
+    reason:
+      "A server of 0.2.0 passes a request for a snapshot on without recording it. So copies have no limits while there is one.",
   },
 } as const satisfies Readonly<Record<string, UpgradeFeature>>;
 

@@ -3,6 +3,9 @@
  * already, so the template decides these settings. All others can be chosen as for any VM.
  */
 import { BlixardError } from "#base/errors.ts";
+import { approximateSize } from "#base/quantity.ts";
+import { maximumFileBytes } from "#disks/rules/copy-limits.ts";
+import type { VmIntent } from "../vm/vm.ts";
 import type { ImageManifest, SavedGuest } from "./image.ts";
 import { withMarks } from "../secret/credential-marks.ts";
 import { containerFieldNames } from "../vm/container-fields.ts";
@@ -38,6 +41,22 @@ export function refuseTemplateOfPrograms(vmName: string, { programs }: Pick<VmSp
       hint: "Create such VMs from their images.",
     },
   );
+}
+
+/** The state of a saved guest's devices is small. It includes the contents of ROMs and of video memory. */
+export const MAXIMUM_DEVICE_BYTES = 256 * 2 ** 20;
+
+/** The VM's node announces the size of what it sends to a server, and is not trusted. @throws BlixardError QUOTA_EXCEEDED */
+export function requireSavedSize(
+  { name, spec, imageDiskBytes }: Pick<VmIntent, "name" | "spec" | "imageDiskBytes">,
+  savedBytes: number,
+): void {
+  const diskBytes = maximumFileBytes({ sizeBytes: imageDiskBytes, snapshotCount: 0 });
+  if (savedBytes <= spec.memoryBytes + MAXIMUM_DEVICE_BYTES + diskBytes) return;
+  const message = `the node of VM ${name} sends ${approximateSize(savedBytes)}, which is more than the VM's memory and disk`;
+  throw new BlixardError("QUOTA_EXCEEDED", message, {
+    hint: "If the cluster was recovered after the disk had grown, set --disk-size again. Otherwise, do not trust that node.",
+  });
 }
 
 /** The settings that all VMs of a template share. */

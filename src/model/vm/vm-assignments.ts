@@ -4,6 +4,7 @@
  */
 import { hasSameContent } from "#base/same-content.ts";
 import type { TraceContext } from "#base/trace-context.ts";
+import { copyLimitsOf } from "#disks/rules/copy-limits.ts";
 import { type DiskSet, newDiskSet, newDiskSetId } from "#disks/rules/disk-set.ts";
 import { currentDiskCopy, endDiskCopy, nextDiskCopyOf } from "#disks/rules/disk-copy.ts";
 import { liveDisksOn } from "./move-vm.ts";
@@ -19,7 +20,7 @@ import type { NodePart, NodeRole, Vm, VmAssignment, VmIntent, VmOperation, VmReq
 /** Stands in for settings that the cluster does not have, or must not send. */
 export const unknownSpec = parseVmSpec({ image: "unknown" });
 
-const NO_TRANSFERS = { migration: undefined, diskCopy: undefined, nextDiskCopy: undefined };
+const NO_TRANSFERS = { migration: undefined, diskCopy: undefined, nextDiskCopy: undefined, copyLimits: undefined };
 
 /** The keys are node IDs. */
 export type Assignments = ReadonlyMap<string, VmAssignment>;
@@ -93,7 +94,8 @@ export function planAssignments(
     const passedOn = { ...request, cause: part.migration?.trace, placedTimeMs: undefined, arrival: undefined };
     const own = part.role === "primary" ? request : isKnown ? earlier : passedOn;
     const live = part.migration === undefined ? withLiveSettings(afterRelease(own, intent), intent, placement) : own;
-    assignments.set(nodeId, { ...live, ...part });
+    const copyLimits = part.role === "primary" ? undefined : copyLimitsOf(placement, request);
+    assignments.set(nodeId, { ...live, ...part, copyLimits });
   }
   return assignments;
 }

@@ -1,5 +1,6 @@
 /** Declares where the scheduler has put a VM and its disk copy, how the VM moves, and why nodes were refused. */
 import type { TraceContext } from "#base/trace-context.ts";
+import type { RequestedSnapshots } from "#disks/rules/copy-limits.ts";
 import type { DiskSet } from "#disks/rules/disk-set.ts";
 import type { DiskVolume, VmDisk } from "./vm-disk.ts";
 import type { VmExit } from "./vm-exit.ts";
@@ -40,6 +41,8 @@ export interface VmPlacement {
   readonly isUnfenced?: boolean | undefined;
   /** A guest has reported that it is ready, so a silent one has not booted. Only for VMs with two disk copies. */
   readonly guestReports?: boolean | undefined;
+  /** Undefined: a server may have passed a request on without recording it. */
+  readonly requestedSnapshots?: RequestedSnapshots | undefined;
   /** The store may have forgotten what happened to the VM before this time. */
   readonly recoveryTimeMs?: number | undefined;
 }

@@ -13,6 +13,7 @@ import type { VmSpecValues } from "./vm-fields.ts";
 import type { PublishedPort } from "./vm-network.ts";
 import type { VmDiskCopy, VmMigration, VmPlacement } from "./vm-placement.ts";
 import type { SecretVersions } from "../secret/vm-secrets.ts";
+import type { CopyLimits } from "#disks/rules/copy-limits.ts";
 
 export const vmStates = [
   "pending",
@@ -232,6 +233,8 @@ export interface NodePart {
   /** Only the VM's own node gets it. */
   readonly nextDiskCopy?: VmDiskCopy | undefined;
   readonly diskSets: readonly DiskSet[];
+  /** Only a node to which the VM's node sends disks gets them, and only if the store knows them. */
+  readonly copyLimits?: CopyLimits | undefined;
   /** The store may have forgotten disks that the VM got before this time. */
   readonly recoveryTimeMs?: number | undefined;
 }

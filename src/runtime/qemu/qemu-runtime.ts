@@ -169,7 +169,7 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
         signal,
       ).finally(() => logFiles.forgetMask(request.vmId)),
     keepCopy: async (request, signal) => parts().copies.keep(request, signal),
-    openCopy: async (vmId) => parts().copies.open(vmId),
+    openCopy: async (vmId, limits) => parts().copies.open(vmId, limits),
     isCopyLeaseHeld: (vmId) => parts().copies.isLeaseHeld(vmId),
     endCopyServers: async (vmId) => parts().copies.end(vmId),
     closeCopy: async (vmId) => parts().copies.close(vmId),
@@ -267,6 +267,7 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
     createCopyFiles((vmId) =>
       createReceiverPorts({ vmId, directory: vmDirectoryOf(vmsDir, vmId), host }, options.copyPorts),
     ),
+    clock,
   );
   const bridges = watchBridges({ guests: machines.bridged, tools, clock, tasks: telemetry.tasks, logger });
   const inOrder = createVmQueues();

@@ -37,7 +37,10 @@ interface Parts {
 export function createRuntime(daemon: Daemon): Runtime {
   const { host } = daemon;
   const { files } = host;
-  const copies = createCopyReceiver(createCopyFiles((vmId) => createReceiverPorts(daemon, vmId)));
+  const copies = createCopyReceiver(
+    createCopyFiles((vmId) => createReceiverPorts(daemon, vmId)),
+    daemon.clock,
+  );
   const inOrder = createVmQueues();
   const parts: Parts = { daemon, copies, machines: new Map(), inOrder };
 

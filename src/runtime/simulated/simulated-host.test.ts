@@ -12,6 +12,7 @@ import { EMPTY, GARBAGE, type HostEvent, type SimulatedHost } from "./simulated-
 import { HostFiles } from "#disks/memory/host-files.ts";
 import { strictTasks } from "#test/support/strict-tasks.ts";
 import { succeeds } from "#base/waiting.ts";
+import { UNKNOWN_DISK_LIMIT } from "#disks/rules/copy-limits.ts";
 
 const never = new AbortController().signal;
 const request = aLaunchRequest("vm");
@@ -58,7 +59,12 @@ function createPair() {
 
   const here = createNode("here");
   const there = createNode("there");
-  const route: CopyRoute = { epoch: 2, nodeId: "there", host: "there", connect: () => there.runtime.openCopy("vm") };
+  const route: CopyRoute = {
+    epoch: 2,
+    nodeId: "there",
+    host: "there",
+    connect: () => there.runtime.openCopy("vm", () => UNKNOWN_DISK_LIMIT),
+  };
   /** The protocol of copies polls, so time must pass. */
   async function meanwhile<T>(work: Promise<T>): Promise<T> {
     let isOver = false;
@@ -261,7 +267,7 @@ test("a volume takes its data to another host", async () => {
   here.host.losePower();
   await there.launch();
   await assert.rejects(there.runtime.volumes.stage("vm", diskOf("set")), { code: "DISK_MISSING" });
-  const file = { volumeId: "volume", diskSetId: "set" };
+  const file = { volumeId: "volume", diskSetId: "set", maximumBytes: Infinity };
   const stream = serveLocally((_epoch, ...asked) => there.runtime.volumes.receive(file, ...asked));
   await sendFile({
     files: here.runtime.volumes,

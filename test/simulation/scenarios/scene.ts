@@ -332,8 +332,8 @@ function withQuirks(runtime: Runtime, quirks: Quirks, nodeId: string): Runtime {
       if (quirks.slowCopiesOn === nodeId) return new Promise(() => {});
       return quirks.refusedCopies === true ? refuse() : runtime.keepCopy(...request);
     },
-    async openCopy(vmId) {
-      const stream = await runtime.openCopy(vmId);
+    async openCopy(...request) {
+      const stream = await runtime.openCopy(...request);
       const write = stream.write.bind(stream);
       return Object.assign(stream, { write: (bytes: Buffer) => (quirks.onCopyRequest?.(bytes), write(bytes)) });
     },

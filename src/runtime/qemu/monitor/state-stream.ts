@@ -35,8 +35,6 @@ export interface SaveStateOptions extends StateOptions, QemuDirectory {
   readonly tools: FindToolOptions;
 }
 
-// Device state is small; it includes the contents of ROMs and of video memory.
-export const MAXIMUM_DEVICE_BYTES = 256 * 2 ** 20;
 const SOCKET = "state.sock";
 const POLL_MS = 2;
 const CANCEL_TIMEOUT_MS = 10_000;

@@ -25,7 +25,7 @@ import type { GuestSave } from "../../runtime.ts";
 import { createSparseFile } from "#disks/qemu/sparse-file.ts";
 import type { GuestUser } from "../host/confinement.ts";
 import { cancelBlockJob, awaitBlockJob } from "../transfer/block-jobs.ts";
-import { loadState, MAXIMUM_DEVICE_BYTES, saveState } from "../monitor/state-stream.ts";
+import { loadState, saveState } from "../monitor/state-stream.ts";
 import { BALLOON_PATH } from "../plan/guest-devices.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
 import { readCpuSeconds } from "../machine/machine-usage.ts";
@@ -42,6 +42,7 @@ import { commandForTap } from "../network/vm-network.ts";
 import { query } from "../monitor/qmp-query.ts";
 import { saveWholeGuest } from "./suspended-guest.ts";
 import { cannotBeTemplate } from "#model/secret/vm-secrets.ts";
+import { MAXIMUM_DEVICE_BYTES } from "#model/image/template.ts";
 
 export interface CaptureOptions {
   readonly machine: QemuMachine;

@@ -11,13 +11,14 @@ import type { SavedGuest } from "#model/image/image.ts";
 import { systemCodeOf, unlessMissing } from "#base/system-error.ts";
 import { succeeds } from "#base/waiting.ts";
 import { replaceDurableFile, syncDirectory } from "#process/durable-file.ts";
-import { MAXIMUM_DEVICE_BYTES, saveState, type SaveStateOptions } from "../monitor/state-stream.ts";
+import { saveState, type SaveStateOptions } from "../monitor/state-stream.ts";
 import type { LaunchHost } from "../machine/launch-host.ts";
 import { readResidentBytes } from "../machine/machine-usage.ts";
 import type { QemuMachine } from "../machine/qemu-machine.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
 import { hasRoom, withStorageErrors } from "#disks/qemu/vm-disks.ts";
 import { cannotBeSuspended } from "#model/secret/vm-secrets.ts";
+import { MAXIMUM_DEVICE_BYTES } from "#model/image/template.ts";
 
 export type Suspension = Pick<SavedGuest, "machine" | "bootMs">;
 /** Describes the file with the state. Blixard 0.1.0 has recorded no checksum. */
