@@ -44,7 +44,8 @@ import type { VmSupervisor } from "./vm/vm-supervisor.ts";
 import { createVmTelemetry } from "./vm/vm-telemetry.ts";
 import { diskLimitOf } from "#disks/rules/copy-limits.ts";
 
-export interface AgentOptions extends Pick<VmEnvironment, "openGuestEndpoint">, Pick<NodeLeaseOptions, "witnessBind"> {
+export interface AgentOptions
+  extends Pick<VmEnvironment, "openGuestEndpoint">, Pick<NodeLeaseOptions, "witnessBind" | "listNodes"> {
   /** When its `server` or what it offers to guests changes, the node registers again. */
   readonly registration: () => NodeRegistration;
   /** The run of the daemon, under which the control plane stores its reports. */
@@ -230,6 +231,7 @@ function createControlLink(
     registration: () => ({ ...registration(), ...(hasFoundGuests ? {} : { emptyInstanceId: options.instanceId }) }),
     runtime,
     witnessBind: options.witnessBind,
+    listNodes: options.listNodes,
     async onLeaseLost() {
       registered = Promise.withResolvers();
       watch.abort();

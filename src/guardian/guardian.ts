@@ -26,6 +26,7 @@ import { createFence } from "./fence.ts";
 import { checkFolder, claimFolder } from "./folder-record.ts";
 import { loadRecords } from "./guest-records.ts";
 import { createGuests } from "./guests.ts";
+import { loadLeaseKey } from "./lease-key.ts";
 import { sweepOrphans } from "./orphan-sweep.ts";
 import { createOwnLog, type OwnLog } from "./own-log.ts";
 import type { Clock } from "#base/clock.ts";
@@ -79,6 +80,7 @@ export async function startGuardian(options: GuardianOptions): Promise<Guardian>
   const tasks = createTasks({ now: Date.now, log: (_, message, { vmId }, error) => log(message, { vmId }, error) });
   const orphans = await sweepOrphans(stateDir);
   const records = await loadRecords(stateDir, bootId);
+  const key = await loadLeaseKey(stateDir, log);
   const membership = await readOrEmpty("/proc/self/cgroup");
   const groups = await openControlGroups({ root: CGROUP_ROOT, membership, pid: identity.pid });
   await Promise.all(records.map(groups.remove));
@@ -86,10 +88,10 @@ export async function startGuardian(options: GuardianOptions): Promise<Guardian>
   await unlink(socketPath).catch(() => {});
 
   const { promise: ended, resolve: resolveEnded } = Promise.withResolvers<void>();
-  const shared = { ...options, tasks, log, ...createSerialHubs() };
+  const shared = { ...options, tasks, log, key, ...createSerialHubs() };
   const readUptimeMs = (): number => readUptimeSeconds() * 1000;
   const fence = createFence({ clock: options.clock, readUptimeMs, pollMs: UPTIME_POLL_MS });
-  const witness = createWitness({ readUptimeMs, log });
+  const witness = createWitness({ key, readUptimeMs, log });
   const guests = createGuests({
     ...shared,
     fence,
@@ -106,7 +108,8 @@ export async function startGuardian(options: GuardianOptions): Promise<Guardian>
       server.broadcast({ event: "freeze", guest });
     },
   });
-  const caller = createWitnessCaller({ readUptimeMs, fence, isWanted: () => guests.needLease(server.clientCount > 0) });
+  const isWanted = (): boolean => guests.needLease(server.clientCount > 0);
+  const caller = createWitnessCaller({ key, readUptimeMs, fence, isWanted });
   const server = await startGuardianServer({
     ...shared,
     guests,

@@ -1,7 +1,7 @@
 /** Checks and limits every field of a request to the guardian. */
 import { MAXIMUM_WORDS } from "#model/secret/word-search.ts";
 import { BlixardError } from "#base/errors.ts";
-import type { GuestLease, NodeLease } from "#model/cluster/guest-lease.ts";
+import type { GuestLease, NodeLease, WitnessedNode } from "#model/cluster/guest-lease.ts";
 import type { Jail } from "#process/spawn.ts";
 import { isObject, type JsonObject, matchObject } from "./json-object.ts";
 import { exitReasons, type GroupLimits, type GuardianRequest, type GuestCommand, type PowerOff } from "./protocol.ts";
@@ -119,7 +119,7 @@ function parseGuestCommand(value: JsonObject): GuestCommand {
     fenced: value["fenced"] === true,
     ...(value["lease"] !== undefined && { lease: parseLease(value["lease"]) }),
     limits: value["limits"] === undefined ? undefined : parseLimits(value["limits"]),
-    ...(value["secrets"] !== undefined && { secrets: parseSecrets(asObject(value["secrets"], "secrets")) }),
+    ...(value["secrets"] !== undefined && { secrets: asTexts(asObject(value["secrets"], "secrets"), "secrets") }),
     ...(value["hiddenWords"] !== undefined && {
       hiddenWords: asList(value["hiddenWords"], "hiddenWords", MAXIMUM_WORDS).map((word) =>
         asText(word, "hiddenWords"),
@@ -136,16 +136,26 @@ function parseLease(lease: unknown): GuestLease {
 
 function parseNodeLease(value: JsonObject): NodeLease {
   const bind = value["bind"] === undefined ? undefined : asObject(value["bind"], "bind");
+  const keys = value["witnessKeys"] === undefined ? undefined : asObject(value["witnessKeys"], "witnessKeys");
+  const nodes = value["witnessedNodes"];
   return {
     nodeId: asText(value["nodeId"], "nodeId"),
     deadlineMs: value["deadlineMs"] === undefined ? undefined : asNumber(value["deadlineMs"], "deadlineMs"),
     witnesses: asList(value["witnesses"], "witnesses", MAXIMUM_WITNESSES).map((each) => asText(each, "witnesses")),
     bind: bind && { host: asText(bind["host"], "bind.host"), port: asNumber(bind["port"], "bind.port") },
+    witnessKeys: keys && asTexts(keys, "witnessKeys"),
+    // The length of a line limits them.
+    witnessedNodes: nodes === undefined ? undefined : asList(nodes, "witnessedNodes", Infinity).map(parseWitnessedNode),
   };
 }
 
-function parseSecrets(value: JsonObject): GuestCommand["secrets"] {
-  return Object.fromEntries(Object.entries(value).map(([target, text]) => [target, asText(text, "secrets")]));
+function parseWitnessedNode(node: unknown): WitnessedNode {
+  const { id, key, isUnsigned } = asObject(node, "witnessedNodes");
+  return {
+    id: asText(id, "witnessedNodes.id"),
+    key: key === undefined ? undefined : asText(key, "witnessedNodes.key"),
+    isUnsigned: isUnsigned === true,
+  };
 }
 
 function parseJail(value: JsonObject): Jail {
@@ -196,6 +206,10 @@ function asNumber(value: unknown, field: string): number {
 function asText(value: unknown, field: string): string {
   if (typeof value !== "string" || value.includes("\0")) throw invalid(`${field} is not a string`);
   return value;
+}
+
+function asTexts(value: JsonObject, field: string): Record<string, string> {
+  return Object.fromEntries(Object.entries(value).map(([name, text]) => [name, asText(text, field)]));
 }
 
 function asId(value: unknown, field: string): string {

@@ -19,8 +19,8 @@ import type { GuestFreeze, GuestLease, NodeLease } from "#model/cluster/guest-le
 import type { SecretValues } from "#model/secret/vm-secrets.ts";
 
 export const PROTOCOL_VERSION = 2;
-/** A request to start a guest contains its secrets. */
-export const MAXIMUM_LINE_BYTES = 1024 * 1024;
+/** A request to start a guest contains its secrets, and the lease of a witness lists up to 10,000 nodes. */
+export const MAXIMUM_LINE_BYTES = 2 * 1024 * 1024;
 
 /** The guardian ended a guest, or found it ended, for one of these reasons. Empty means that it ended by itself. */
 export const exitReasons = [
@@ -190,6 +190,8 @@ export interface HelloReply {
   readonly groups: GroupSupport;
   /** The guardian's sandbox lets guests use /dev/vhost-net. */
   readonly opensVhostNet: boolean;
+  /** The public key with which it signs the packets of leases. Absent: it cannot sign. */
+  readonly leaseKey?: string | undefined;
   /** Only `rolling-upgrade.ts` reads it. */
   readonly featureLevel?: number | undefined;
   /** Absent: it is of release 0.1.0, which has the same `protocol`. */

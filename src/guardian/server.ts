@@ -22,6 +22,7 @@ import {
   PROTOCOL_VERSION,
 } from "./protocol.ts";
 import type { SerialHubs } from "./serial-hub.ts";
+import type { LeaseKey } from "./lease-key.ts";
 import type { Witness, WitnessCaller } from "./witness.ts";
 
 export interface GuardianServer {
@@ -35,6 +36,7 @@ export interface GuardianServerOptions extends SerialHubs, Pick<GuestsOptions, "
   readonly identity: ProcessIdentity;
   readonly guests: Guests;
   readonly fence: Fence;
+  readonly key: Pick<LeaseKey, "publicKey">;
   readonly witness: Witness;
   readonly caller: WitnessCaller;
   readonly onClientsChanged: () => void;
@@ -191,6 +193,7 @@ async function perform(request: Exclude<GuardianRequest, { op: `open-${string}` 
         networkNamespace: readNetworkNamespace(),
         groups: guests.groupSupport,
         opensVhostNet: await succeeds(openFile("/dev/vhost-net", "r+").then((device) => device.close())),
+        leaseKey: options.key.publicKey,
         featureLevel: FEATURE_LEVEL,
         freezesGuests: forOlderPeers("featureLevels", true),
       } satisfies HelloReply;
@@ -225,7 +228,7 @@ async function perform(request: Exclude<GuardianRequest, { op: `open-${string}` 
     case "set-node-lease":
       fence.setNodeLease(request.lease);
       caller.follow(request.lease);
-      if (request.lease.bind !== undefined) witness.listen(request.lease.bind);
+      witness.follow(request.lease);
       return caller.listSilent();
     case "set-lease":
       return fence.setLease(request.instanceId, request.lease);

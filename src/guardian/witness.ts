@@ -1,11 +1,6 @@
 /**
  * Guardians ask the guardians of the servers for their lease, with one UDP packet a second. No daemon takes part.
- * `model/cluster/guest-lease.ts` has the rule.
- *
- *   "lease? NODE NONCE" ──► the witness records the time ──► "lease! NONCE"
- *
- * An answer must repeat a random nonce, so only somebody who reads the question can forge it. A forged question can
- * only keep the guests of a lost node from starting elsewhere.
+ * `model/cluster/guest-lease.ts` has the rule, and `lease-packets.ts` the packets. This file has their sockets.
  *
  * The answer of a server's kernel would need no port of our own. But nobody records it, a firewall's refusal looks the
  * same, and a filter may pass it in one direction only. So the leader could not know when a lease has ended. A node
@@ -16,44 +11,33 @@ import { createSocket, type RemoteInfo, type Socket } from "node:dgram";
 import { lookup } from "node:dns";
 import { isIPv6 } from "node:net";
 import { formatSocketAddress, parseServerAddress } from "#base/url-parts.ts";
-import { type NodeLease, WITNESS_INTERVAL_MS, WITNESS_SILENCE_MS, witnessPortOf } from "#model/cluster/guest-lease.ts";
-import type { Fence } from "./fence.ts";
+import { type NodeLease, WITNESS_INTERVAL_MS, witnessPortOf } from "#model/cluster/guest-lease.ts";
 import type { OwnLog } from "./own-log.ts";
+import { createWitnessAnswers, type WitnessAnswersOptions } from "./witness-answers.ts";
+import { createWitnessQuestions, type WitnessQuestions, type WitnessQuestionsOptions } from "./witness-questions.ts";
 import { createWitnessRecord, type WitnessRecord } from "./witness-record.ts";
 
 export interface Witness extends Omit<WitnessRecord, "admit"> {
-  /** Answers beside the API with this address from now on. Repeating it tries again after a failure. */
-  listen(bind: NonNullable<NodeLease["bind"]>): void;
+  /** With `bind`, it answers beside that API from now on. Repeating it tries again after a failure. */
+  follow(lease: Pick<NodeLease, "bind" | "witnessKeys" | "witnessedNodes">): void;
   close(): void;
 }
 
-export interface WitnessCaller {
-  follow(lease: Pick<NodeLease, "nodeId" | "witnesses">): void;
-  /** Asks now, and not only in its next round. */
-  ask(): void;
-  /** Returns the witnesses that have left their questions unanswered for as long as a lease lasts. */
-  listSilent(): readonly string[];
+export interface WitnessCaller extends Omit<WitnessQuestions, "receive"> {
   close(): void;
 }
 
-interface Options {
-  readonly readUptimeMs: () => number;
-  readonly log: OwnLog;
-}
-
-const QUESTION = /^lease\? ([\w.-]{1,253}) ([\w-]{36})$/;
-const ANSWER = /^lease! ([\w-]{36})$/;
-
-export function createWitness({ readUptimeMs, log }: Options): Witness {
+export function createWitness(options: Omit<WitnessAnswersOptions, "witnessId"> & { readonly log: OwnLog }): Witness {
+  const { readUptimeMs, log } = options;
+  const answers = createWitnessAnswers({ ...options, witnessId: randomUUID() });
   let current: { readonly address: string; readonly socket: Socket } | undefined;
   /** Undefined: another guardian may have the port, and answer there. */
   let record: WitnessRecord | undefined;
   let failedAddress: string | undefined;
 
   function answer(socket: Socket, packet: Buffer, { port, address }: RemoteInfo): void {
-    const [, nodeId, nonce] = QUESTION.exec(packet.toString("latin1")) ?? [];
-    if (nodeId !== undefined && port !== 0 && record?.admit(nodeId) === true)
-      socket.send(`lease! ${nonce}`, port, address, () => undefined);
+    const reply = port === 0 ? undefined : record && answers.answer(packet.toString("latin1"), record);
+    if (reply !== undefined) socket.send(reply, port, address, () => undefined);
   }
 
   function close(): void {
@@ -61,21 +45,26 @@ export function createWitness({ readUptimeMs, log }: Options): Witness {
     current = record = undefined;
   }
 
+  function listen(bind: NonNullable<NodeLease["bind"]>): void {
+    const port = witnessPortOf(bind.port);
+    const address = formatSocketAddress({ ...bind, port });
+    if (current?.address === address) return;
+    close();
+    const socket = createSocket(isIPv6(bind.host) ? "udp6" : "udp4").unref();
+    current = { address, socket };
+    socket.on("message", (packet, sender) => answer(socket, packet, sender));
+    socket.on("error", (error) => {
+      if (failedAddress !== address) log("cannot answer other guardians", { address }, error);
+      failedAddress = address;
+      if (current?.socket === socket) close();
+    });
+    socket.bind(port, bind.host, () => (record = createWitnessRecord(readUptimeMs)));
+  }
+
   return {
-    listen(bind) {
-      const port = witnessPortOf(bind.port);
-      const address = formatSocketAddress({ ...bind, port });
-      if (current?.address === address) return;
-      close();
-      const socket = createSocket(isIPv6(bind.host) ? "udp6" : "udp4").unref();
-      current = { address, socket };
-      socket.on("message", (packet, sender) => answer(socket, packet, sender));
-      socket.on("error", (error) => {
-        if (failedAddress !== address) log("cannot answer other guardians", { address }, error);
-        failedAddress = address;
-        if (current?.socket === socket) close();
-      });
-      socket.bind(port, bind.host, () => (record = createWitnessRecord(readUptimeMs)));
+    follow(lease) {
+      answers.follow(lease);
+      if (lease.bind !== undefined) listen(lease.bind);
     },
     silenceMsOf: (nodeId, refuses) => record?.silenceMsOf(nodeId, refuses) ?? 0,
     isNeeded: () => record?.isNeeded() === true,
@@ -83,89 +72,55 @@ export function createWitness({ readUptimeMs, log }: Options): Witness {
   };
 }
 
-interface Target {
+interface Destination {
   address?: string;
   isResolving: boolean;
-  unansweredSinceMs?: number | undefined;
 }
 
-/** @param options.isWanted says whether a guest depends on the lease */
-export function createWitnessCaller(
-  options: Pick<Options, "readUptimeMs"> & {
-    readonly fence: Pick<Fence, "confirm" | "hasEnded">;
-    readonly isWanted: () => boolean;
-  },
-): WitnessCaller {
-  const { readUptimeMs, fence } = options;
+export function createWitnessCaller(options: Omit<WitnessQuestionsOptions, "newNonce" | "send">): WitnessCaller {
+  const questions = createWitnessQuestions({ ...options, newNonce: randomUUID, send });
   const sockets = new Map<"udp4" | "udp6", Socket>();
-  const questions = new Map<string, { readonly witness: string; readonly askedMs: number }>();
-  let targets = new Map<string, Target>();
-  let ownId = "";
-  const timer = setInterval(askAll, WITNESS_INTERVAL_MS).unref();
+  let destinations = new Map<string, Destination>();
+  const timer = setInterval(questions.ask, WITNESS_INTERVAL_MS).unref();
 
-  function askAll(): void {
-    if (targets.size === 0) return;
-    const nowMs = readUptimeMs();
-    for (const [nonce, { askedMs }] of questions) if (nowMs - askedMs > WITNESS_SILENCE_MS) questions.delete(nonce);
-    // No answer renews a lease that has ended, and a question would only keep the guests from starting elsewhere.
-    const isWanted = options.isWanted() && !fence.hasEnded();
-    for (const [witness, target] of targets) {
-      if (isWanted) ask(witness, target, nowMs);
-      else target.unansweredSinceMs = undefined;
-    }
-  }
-
-  function ask(witness: string, target: Target, askedMs: number): void {
+  function send(witness: string, packet: string, wasSilent: boolean): void {
     const server = parseServerAddress(witness);
-    if (server === undefined) return;
-    if (target.address === undefined || target.unansweredSinceMs !== undefined) resolve(server.host, target);
-    target.unansweredSinceMs ??= askedMs;
-    if (target.address === undefined) return;
-    const nonce = randomUUID();
-    questions.set(nonce, { witness, askedMs });
-    const socket = sockets.getOrInsertComputed(isIPv6(target.address) ? "udp6" : "udp4", open);
-    socket.send(`lease? ${ownId} ${nonce}`, witnessPortOf(server.port), target.address, () => undefined);
+    const destination = destinations.get(witness);
+    if (server === undefined || destination === undefined) return;
+    if (destination.address === undefined || wasSilent) resolve(server.host, destination);
+    if (destination.address === undefined) return;
+    const socket = sockets.getOrInsertComputed(isIPv6(destination.address) ? "udp6" : "udp4", open);
+    socket.send(packet, witnessPortOf(server.port), destination.address, () => undefined);
   }
 
   /** The last address stays in use meanwhile, because the name server may be away with the store. */
-  function resolve(host: string, target: Target): void {
-    if (target.isResolving) return;
-    target.isResolving = true;
+  function resolve(host: string, destination: Destination): void {
+    if (destination.isResolving) return;
+    destination.isResolving = true;
     lookup(host, (error, address) => {
-      target.isResolving = false;
-      if (error === null) target.address = address;
+      destination.isResolving = false;
+      if (error === null) destination.address = address;
     });
   }
 
-  function newTarget(witness: string): Target {
-    const target = { isResolving: false };
-    resolve(parseServerAddress(witness)?.host ?? "", target);
-    return target;
+  function newDestination(witness: string): Destination {
+    const destination = { isResolving: false };
+    resolve(parseServerAddress(witness)?.host ?? "", destination);
+    return destination;
   }
 
   function open(type: "udp4" | "udp6"): Socket {
-    const socket = createSocket(type, (packet) => {
-      const question = questions.get(ANSWER.exec(packet.toString("latin1"))?.[1] ?? "");
-      const target = targets.get(question?.witness ?? "");
-      if (question === undefined || target === undefined) return;
-      target.unansweredSinceMs = undefined;
-      fence.confirm(question.witness, question.askedMs);
-    });
+    const socket = createSocket(type, (packet) => questions.receive(packet.toString("latin1")));
     return socket.on("error", () => undefined).unref();
   }
 
   return {
-    follow({ nodeId, witnesses }) {
-      ownId = nodeId;
-      targets = new Map(witnesses.map((each) => [each, targets.get(each) ?? newTarget(each)]));
+    follow(lease) {
+      questions.follow(lease);
+      destinations = new Map(lease.witnesses.map((each) => [each, destinations.get(each) ?? newDestination(each)]));
     },
-    ask: askAll,
-    listSilent() {
-      const nowMs = readUptimeMs();
-      const isSilent = ({ unansweredSinceMs = nowMs }: Target): boolean =>
-        nowMs - unansweredSinceMs >= WITNESS_SILENCE_MS;
-      return [...targets].flatMap(([witness, target]) => (isSilent(target) ? [witness] : []));
-    },
+    ask: questions.ask,
+    listSilent: () => questions.listSilent(),
     close() {
       clearInterval(timer);
       for (const socket of sockets.values()) socket.close();

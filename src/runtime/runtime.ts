@@ -197,6 +197,8 @@ export interface Runtime {
    * @throws BlixardError GUARDIAN_UNAVAILABLE: the lease is unchanged
    */
   setLease(lease: NodeLease): Promise<readonly string[]>;
+  /** Returns the guardian's public key. Undefined: it cannot sign the packets of leases. */
+  leaseKey(): string | undefined;
   /** Ends all guests whose VMs may start on other nodes, or be replaced there. */
   endFencedGuests(): Promise<void>;
   /**

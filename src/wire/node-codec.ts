@@ -7,6 +7,7 @@ import {
   ProcessorSchema,
 } from "#gen/api/blixard/v1/node_pb.ts";
 import {
+  GuestLeaseRecordSchema,
   type NodeRecord,
   NodeRecordSchema,
   OwnPortsRecordSchema,
@@ -16,7 +17,7 @@ import {
 } from "#gen/store/blixard/store/v1/records_pb.ts";
 import type { ServerPart } from "#model/cluster/consensus.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
-import type { MetricsEndpoint, NodeRegistration, NodeResources } from "#model/cluster/node.ts";
+import type { MetricsEndpoint, NodeGuestLease, NodeRegistration, NodeResources } from "#model/cluster/node.ts";
 import type { OwnPorts } from "#model/cluster/own-ports.ts";
 import type { Processor } from "#model/cluster/processor.ts";
 import { forOlderPeers } from "#model/cluster/rolling-upgrade.ts";
@@ -70,6 +71,7 @@ const nodeRecordMapping = mapModel<NodeRegistration & RetiredFields>().to(NodeRe
   }),
   tunnel: mapModel<TunnelEndpoint>().to(TunnelRecordSchema, { wireGuard: orUndefined() }),
   location: orUndefined(),
+  guestLease: mapModel<NodeGuestLease>().to(GuestLeaseRecordSchema, { signedWitnesses: omitEmpty() }),
 });
 
 /** Release 0.1.0 has stored a lease without witnesses as `fenced`. */
@@ -94,5 +96,6 @@ export const leaseGrantMapping = mapModel<LeaseGrant>().to(LeaseGrantSchema, {
   serverPart: orUndefined(serverPartMapping),
   publicServers: omitEmpty(),
   witnesses: omitEmpty(),
+  witnessKeys: omitEmpty(),
   accessRevision: unchanged<bigint>(),
 });

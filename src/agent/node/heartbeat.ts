@@ -22,7 +22,7 @@ import type { Logger, Telemetry } from "#telemetry/port.ts";
 import type { ControlPlane, Heartbeat } from "../control-plane.ts";
 import { createNodeLeaseKeeper, type FenceRule, NO_FENCE, type NodeLeaseOptions } from "./node-lease.ts";
 
-export interface HeartbeatOptions extends Pick<NodeLeaseOptions, "runtime" | "witnessBind"> {
+export interface HeartbeatOptions extends Pick<NodeLeaseOptions, "runtime" | "witnessBind" | "listNodes"> {
   readonly controlPlane: Pick<ControlPlane, "register" | "heartbeat">;
   /** When its `server` or what it offers to guests changes, the node registers again. */
   readonly registration: () => NodeRegistration;
@@ -220,5 +220,6 @@ function changingPartOf(registration: NodeRegistration): string {
     addresses,
     registration.hasFullDisk,
     registration.etcdVersion,
+    registration.leaseKey,
   ]);
 }

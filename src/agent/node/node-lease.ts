@@ -5,10 +5,10 @@
  */
 import { parseServerAddress } from "#base/url-parts.ts";
 import { type ConfirmedHeartbeat, planFenceDeadline } from "#model/cluster/fencing.ts";
-import { type NodeLease, witnessPortOf } from "#model/cluster/guest-lease.ts";
+import { type NodeLease, witnessedNodesOf, witnessPortOf } from "#model/cluster/guest-lease.ts";
 import { isOnLoopback } from "#model/cluster/judge-silence.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
-import { isFencing, type NodeRegistration } from "#model/cluster/node.ts";
+import { isFencing, type Node, type NodeRegistration } from "#model/cluster/node.ts";
 import type { Runtime } from "#runtime/runtime.ts";
 import type { Logger } from "#telemetry/port.ts";
 
@@ -17,10 +17,12 @@ export type FenceRule = Pick<NodeRegistration, "guestLease">;
 export const NO_FENCE: FenceRule = {};
 
 export interface NodeLeaseOptions {
-  readonly runtime: Pick<Runtime, "setLease">;
+  readonly runtime: Pick<Runtime, "setLease" | "leaseKey">;
   readonly registration: () => NodeRegistration;
   /** The guardian of a server answers here. That of a node on loopback shows with this port that it lives. */
   readonly witnessBind?: NodeLease["bind"];
+  /** Returns the same list until a node changes. Undefined: this node is no server. */
+  readonly listNodes?: (() => readonly Node[] | undefined) | undefined;
   readonly telemetry: { readonly logger: Logger };
 }
 
@@ -38,12 +40,32 @@ export function createNodeLeaseKeeper(options: NodeLeaseOptions): NodeLeaseKeepe
   let silent: readonly string[] = [];
   let own: Pick<NodeRegistration, "id" | "apiAddress"> | undefined;
   const ownNode = () => (own ??= registration());
+  /** A witness that the grant no longer names keeps its key while the node's registration does. */
+  const keys = new Map<string, string | undefined>();
+  const witnessed = new WeakMap<readonly Node[], NodeLease["witnessedNodes"]>();
 
-  function ruleFor({ mustFence, witnesses = [] }: LeaseGrant): FenceRule {
+  function ruleFor({ mustFence, witnesses: all = [], witnessKeys = {} }: LeaseGrant): FenceRule {
     if (!mustFence) return NO_FENCE;
-    const others = witnesses.filter((each) => each !== ownNode().apiAddress);
+    const others = all.filter((each) => each !== ownNode().apiAddress);
     // The only server of an external store is its own witness.
-    return { guestLease: { witnesses: others.length > 0 ? others : witnesses } };
+    const witnesses = others.length > 0 ? others : all;
+    const signs = runtime.leaseKey() !== undefined;
+    return { guestLease: { witnesses, signedWitnesses: witnesses.filter((each) => signs && each in witnessKeys) } };
+  }
+
+  function keysFor(witnesses: readonly string[], grant: LeaseGrant): Record<string, string> {
+    for (const witness of grant.witnesses ?? []) keys.set(witness, grant.witnessKeys?.[witness]);
+    const found: Record<string, string> = {};
+    for (const witness of witnesses) {
+      const key = keys.get(witness);
+      if (key !== undefined) found[witness] = key;
+    }
+    return found;
+  }
+
+  function listWitnessed(ownAddress: string): NodeLease["witnessedNodes"] {
+    const nodes = runtime.leaseKey() === undefined ? undefined : options.listNodes?.();
+    return nodes && witnessed.getOrInsertComputed(nodes, () => witnessedNodesOf(nodes, ownAddress));
   }
 
   return {
@@ -54,11 +76,14 @@ export function createNodeLeaseKeeper(options: NodeLeaseOptions): NodeLeaseKeepe
       const listens = grant.witnesses?.includes(apiAddress) === true || (hasDeadline && isOnLoopback(apiAddress));
       if (!hasDeadline && !mayHaveDeadline && !listens) return;
       const before = silent;
+      const witnesses = witnessesFor([registered, ruleFor(grant)]);
       silent = await runtime.setLease({
         nodeId,
         deadlineMs: hasDeadline ? planFenceDeadline(heartbeat) : undefined,
-        witnesses: witnessesFor([registered, ruleFor(grant)]),
+        witnesses,
+        witnessKeys: keysFor(witnesses, grant),
         bind: listens ? witnessBind : undefined,
+        witnessedNodes: listens ? listWitnessed(apiAddress) : undefined,
       });
       mayHaveDeadline = hasDeadline;
       for (const address of silent.filter((each) => !before.includes(each))) {

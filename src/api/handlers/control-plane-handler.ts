@@ -33,6 +33,7 @@ import { vmStatusMapping } from "#wire/vm-status-codec.ts";
 import { callingNode, callKey, isCalledByServer } from "../call/call.ts";
 import { toConnectError } from "../call/errors.ts";
 import type { ServerPorts } from "../ports.ts";
+import { isLeaseKey } from "#model/cluster/guest-lease.ts";
 
 type AssignmentMessage = MessageInitShape<typeof WatchAssignmentsResponseSchema>;
 type ControlPlanePorts = Pick<ServerPorts, "controlPlaneFor" | "telemetry" | "clock"> & {
@@ -67,6 +68,9 @@ export function createControlPlaneHandler(ports: ControlPlanePorts): ServiceImpl
       const node = registrationMapping.fromWire(registration);
       if (node.tunnel !== undefined) requireValidTunnel(node.tunnel, "registration.tunnel");
       requireValidAddresses(node);
+      // The guardians of the servers get it.
+      if (node.leaseKey !== undefined && !isLeaseKey(node.leaseKey))
+        throw invalid("registration.leaseKey", "the key for leases is not valid", "Send the guardian's public key.");
       // Users and nodes would trust a node that calls itself a server.
       const server = node.server && isCalledByServer(context.values);
       const grant = await portOf(context, instanceId).register({ ...node, server }, Number(absenceMs));

@@ -21,6 +21,7 @@ import { toleratedLosses } from "#model/cluster/consensus.ts";
 import { acceptsDiskCopyChange, changeDiskCopy, currentDiskCopy, nextDiskCopyOf } from "#disks/rules/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
 import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
+import { witnessKeysOf } from "#model/cluster/guest-lease.ts";
 import { isCloselyWatched } from "#model/cluster/judge-silence.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { heartbeatTiming, LEASE_TTL_MS } from "#model/cluster/lease-timing.ts";
@@ -85,14 +86,15 @@ function isIndispensable(view: StoreView, nodeId: string): boolean {
   return servers.length > 2 && servers.includes(nodeId) && toleratedLosses(servers.length, alive) <= 0;
 }
 
-function witnessesOf(view: StoreView, members: readonly string[]): readonly string[] | undefined {
-  if (view.registrations.size <= 1) return undefined;
+function witnessesOf(view: StoreView, members: readonly string[]): Pick<LeaseGrant, "witnesses" | "witnessKeys"> {
+  if (view.registrations.size <= 1) return {};
   // An external store has no members on the nodes.
   const servers =
     members.length > 0
       ? members.flatMap((id) => view.node(id) ?? [])
       : view.nodes().filter(({ server, removed }) => server && !removed);
-  return servers.flatMap(({ apiAddress }) => apiAddress ?? []).toSorted();
+  const witnesses = servers.flatMap(({ apiAddress }) => apiAddress ?? []).toSorted();
+  return { witnesses, witnessKeys: witnessKeysOf(servers) };
 }
 
 /** Its VMs may have moved, so it must register again, as after the end of its lease. That also ends the verdict. */
@@ -140,7 +142,7 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
       leaseId,
       ttlMs,
       mustFence: registrations.size > 1 && !isOnlyServer,
-      witnesses: witnessesOf(view, members),
+      ...witnessesOf(view, members),
       servers: view.serverAddresses(),
       publicServers: view.publicServerAddresses(),
       serverPart: serverParts.get(nodeId)?.value,

@@ -88,6 +88,7 @@ export async function startAgent(
     controlPlane: link.controlPlane,
     onGrant: parts.onGrant,
     witnessBind: environment.config.node.bind,
+    listNodes: () => link.server?.view().nodes(),
     services,
     openGuestEndpoint: receiveGuestTelemetry(environment, objects, lifecycle),
     charts: environment.history.charts,
@@ -136,7 +137,7 @@ function startNodeBackups(
 
 function registrationOf(
   environment: StartEnvironment,
-  { capabilities, networkSupport, host, link }: AgentParts,
+  { runtime, capabilities, networkSupport, host, link }: AgentParts,
   objects: NodeObjects,
 ): Omit<NodeRegistration, "startTimeMs"> {
   const { config, peerListener } = environment;
@@ -175,6 +176,7 @@ function registrationOf(
     peerUrl: peerListener && peerUrlOf(peerListener),
     etcdVersion: host.etcdVersion?.(),
     location: host.location,
+    leaseKey: runtime.leaseKey(),
   };
 }
 

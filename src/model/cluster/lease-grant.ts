@@ -16,6 +16,8 @@ export interface LeaseGrant {
    * the cluster has one node, or no server has such an address.
    */
   readonly witnesses?: readonly string[] | undefined;
+  /** The public keys of the witnesses' guardians, by their addresses. */
+  readonly witnessKeys?: Readonly<Record<string, string>> | undefined;
   /** `host:port` of all servers' APIs. The node can use any of them. */
   readonly servers: readonly string[];
   /** The public addresses of the servers that have one. The node names them to users. */

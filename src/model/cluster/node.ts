@@ -37,6 +37,8 @@ export interface MetricsEndpoint {
 export interface NodeGuestLease {
   /** The API addresses of the servers whose guardians its own guardian asks. Empty: only heartbeats count. */
   readonly witnesses: readonly string[];
+  /** Its guardian signs its questions to these witnesses, so they refuse unsigned ones in its name. */
+  readonly signedWitnesses?: readonly string[] | undefined;
   /** A witness has found that both have ended. So these guests are frozen until the node registers again. */
   readonly hasEnded?: boolean | undefined;
 }
@@ -73,6 +75,8 @@ export interface NodeRegistration {
   readonly metrics: MetricsEndpoint | undefined;
   /** Absent: its guests have no deadline, so its VMs start nowhere else until it is removed. */
   readonly guestLease?: NodeGuestLease | undefined;
+  /** The public key with which its guardian signs the packets of leases. Absent: the guardian cannot sign. */
+  readonly leaseKey?: string | undefined;
   /** Peer address of the node's consensus member, existing or not. Undefined: the node cannot have one. */
   readonly peerUrl: string | undefined;
   /** The version of its etcd program. Empty: it has no usable one. Absent: unknown. */

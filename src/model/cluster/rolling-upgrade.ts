@@ -17,7 +17,7 @@
 export const OLDEST_RELEASE = "0.2.0";
 
 /** This program announces it. A peer that announces none has level 0. */
-export const FEATURE_LEVEL = 3;
+export const FEATURE_LEVEL = 4;
 
 interface UpgradeFeature {
   readonly level: number;
@@ -45,6 +45,12 @@ export const upgradeFeatures = {
     since: "0.3.0",
     reason:
       "A server of 0.2.0 passes a request for a snapshot on without recording it. So copies have no limits while there is one.",
+  },
+  signedLeases: {
+    level: 4,
+    since: "0.3.0",
+    reason:
+      "A guardian of 0.2.0 has no key, and a server of 0.2.0 passes none on. So the packets of such a guardian, or all packets beside such a server, are not signed. `signedWitnesses` and `isUnsigned` say which.",
   },
 } as const satisfies Readonly<Record<string, UpgradeFeature>>;
 

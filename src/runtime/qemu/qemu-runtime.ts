@@ -203,6 +203,7 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
       withDisks(vmId, "a snapshot", () => changeAllSnapshots(parts(), vmId, change, copy)),
     logFiles,
     setLease: async (lease) => parts().link.setLease(lease),
+    leaseKey: () => parts().link.leaseKey(),
     endFencedGuests: async () => (await parts().link.client()).endFenced(),
     readSilenceMs: async (nodeId, refuses) => (await parts().link.client()).readSilenceMs(nodeId, refuses),
     async stop() {

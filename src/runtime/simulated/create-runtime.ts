@@ -97,6 +97,7 @@ export function createRuntime(daemon: Daemon): Runtime {
       host.guardian.setLease((host.lease = lease));
       return [];
     },
+    leaseKey: () => host.guardian.publicKey,
     async endFencedGuests() {
       await daemon.callGuardian();
       for (const guest of host.guests.values()) if (mayStartElsewhere(guest.request.spec)) guest.end("fenced");

@@ -29,7 +29,7 @@ export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHos
     power: new AbortController(),
     uses: new Map(),
     parts: new WeakMap(),
-    guardian: startSimulatedGuardian(options, needsLease),
+    guardian: startSimulatedGuardian(options, needsLease, { number: 1, cannotSign: false }),
     nextNumber: () => count++,
   };
 
@@ -39,9 +39,9 @@ export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHos
     return guests.some(({ firstLease }) => firstLease !== "none") || host.exits.values().some((each) => each.hadLease);
   }
 
-  function replaceGuardian(): void {
+  function replaceGuardian(cannotSign = false): void {
     host.guardian.stop();
-    host.guardian = startSimulatedGuardian(options, needsLease);
+    host.guardian = startSimulatedGuardian(options, needsLease, { number: host.guardian.number + 1, cannotSign });
     if (host.lease !== undefined) host.guardian.setLease(host.lease);
   }
 
@@ -84,11 +84,14 @@ export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHos
       replaceGuardian();
       host.files.losePower();
     },
-    loseGuardian() {
+    loseGuardian(next) {
       for (const guest of host.guests.values()) guest.end("guardian_lost");
-      replaceGuardian();
+      replaceGuardian(next?.cannotSign);
     },
-    answerGuardian: (nodeId) => host.guardian.answer(nodeId),
+    get isWitness() {
+      return host.guardian.isWitness();
+    },
+    answerGuardian: (packet) => host.guardian.answer(packet),
     // The other parts of a backup are the files of its image.
     readPart: ({ kind, from }) => (kind === "disk" ? fileOfPart(host, from).data.content : EMPTY),
     writePart({ to }, content) {

@@ -159,10 +159,12 @@ export interface SimulatedHost {
   storedDisks(): readonly StoredDisk[];
   /** All guests end, and the disks lose what was not synced. */
   losePower(): void;
-  /** The guardian ends with all guests. The disks lose nothing. */
-  loseGuardian(): void;
-  /** The guardian of another host asks for its lease. Returns whether it gets an answer. */
-  answerGuardian(nodeId: string): boolean;
+  /** The guardian ends with all guests. The disks lose nothing. @param next.cannotSign as in release 0.2.0 */
+  loseGuardian(next?: { readonly cannotSign: boolean }): void;
+  /** Its guardian answers those of other hosts. */
+  readonly isWitness: boolean;
+  /** The guardian of another host asks for its lease with this packet. Returns the answer. */
+  answerGuardian(packet: string): string | undefined;
   /** Reads this part as a backup does. @throws BlixardError BACKUP_INTERRUPTED if the reading has given way */
   readPart(part: PartSource): number;
   writePart(part: PartDestination, content: number): void;

@@ -24,10 +24,10 @@ export function checkLeases(cluster: SimulatedCluster): void {
   function look(): void {
     const servers = machines.filter(({ isServer }) => isServer);
     for (const { id } of machines) {
-      const answers = (server: SimulatedMachine): boolean =>
-        network.isLinked(id, server.id) && server.host.answerGuardian("the checker");
-      // A short cut is enough for this verdict, and only the node's daemon can refute it.
-      if (!servers.every(answers) || cluster.view().node(id)?.verdict === "dead") disturbedMs.set(id, scheduler.nowMs);
+      const answers = (server: SimulatedMachine): boolean => network.isLinked(id, server.id) && server.host.isWitness;
+      // A short cut is enough for this verdict, and only the node's daemon can refute it. A removed node gets no answers.
+      const { verdict, removed = true } = cluster.view().node(id) ?? {};
+      if (!servers.every(answers) || verdict === "dead" || removed) disturbedMs.set(id, scheduler.nowMs);
     }
     scheduler.after(LOOK_INTERVAL_MS, look);
   }

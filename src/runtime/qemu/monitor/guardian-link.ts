@@ -21,6 +21,8 @@ export interface GuardianLink {
   client(): Promise<GuardianClient>;
   /** Works like `Runtime.setLease`, also for later guardians. */
   setLease(lease: NodeLease): Promise<readonly string[]>;
+  /** Works like `Runtime.leaseKey`, for the last guardian that was reached. */
+  leaseKey(): string | undefined;
   /** Disconnects. A guardian without guests is asked to exit. */
   stop(): Promise<void>;
 }
@@ -46,6 +48,7 @@ export function createGuardianLink(options: GuardianLinkOptions): GuardianLink {
   let current: GuardianClient | undefined;
   let reconnecting: Promise<void> = Promise.resolve();
   let lease: NodeLease | undefined;
+  let leaseKey: string | undefined;
 
   async function connect(): Promise<EnsuredGuardian> {
     const ensured = await options.ensure(options.onExited);
@@ -55,6 +58,7 @@ export function createGuardianLink(options: GuardianLinkOptions): GuardianLink {
     }
     // The lease is set before anyone can start a guest.
     if (lease !== undefined) await ensured.client.setNodeLease(lease);
+    ({ leaseKey } = ensured.client.hello);
     current = ensured.client;
     connected.set(1);
     reconnecting = telemetry.tasks.run({ name: "guardian", signal: stopped.signal }, () =>
@@ -115,6 +119,7 @@ export function createGuardianLink(options: GuardianLinkOptions): GuardianLink {
       lease = next;
       return (current ?? (await waitForClient())).setNodeLease(next);
     },
+    leaseKey: () => leaseKey,
     async stop() {
       stopped.abort();
       const client = current;
