@@ -40,8 +40,8 @@ export async function loadLeaseKey(stateDir: string, log: OwnLog): Promise<Lease
   if (stored !== undefined) return createLeaseKey(stored);
   const { privateKey } = generateKeyPairSync("x25519");
   // A full disk must not keep the guardian from starting.
-  await replaceDurableFile(path, privateKey.export({ type: "pkcs8", format: "pem" }).toString()).catch(
-    (error: unknown) => log("cannot store the key for leases", { path }, error),
+  await replaceDurableFile(path, privateKey.export({ type: "pkcs8", format: "pem" })).catch((error: unknown) =>
+    log("cannot store the key for leases", { path }, error),
   );
   return createLeaseKey(privateKey);
 }

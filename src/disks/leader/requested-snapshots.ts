@@ -3,12 +3,12 @@ import type { Clock } from "#base/clock.ts";
 import { toBlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
 import { hasFeature } from "#model/cluster/rolling-upgrade.ts";
-import type { VmPlacement } from "#model/vm/vm-placement.ts";
+import type { RequestedSnapshots, VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { PlacementRepository } from "#store/repositories/placement-repository.ts";
-import { type RequestedSnapshots, requestedSnapshotsOf, withoutSnapshot, withSnapshot } from "../rules/copy-limits.ts";
+import { requestedSnapshotsOf, withoutSnapshot, withSnapshot } from "../rules/copy-limits.ts";
 import { olderDisksOf } from "../rules/vm-disk-sets.ts";
 import { MAXIMUM_SNAPSHOTS, type SnapshotChange } from "../rules/vm-snapshot.ts";
 

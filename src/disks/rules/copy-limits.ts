@@ -5,22 +5,9 @@
  * that the store has reserved. A snapshot can take as much again, so their number is limited too. The store hears of a
  * snapshot from the sender's report, which proves nothing. So a server records each request before it passes it on.
  */
-import type { VmPlacement } from "#model/vm/vm-placement.ts";
+import type { CopyLimits, RequestedSnapshots, VmPlacement } from "#model/vm/vm-placement.ts";
 import type { VmAssignment, VmRequest } from "#model/vm/vm.ts";
 import { MAXIMUM_SNAPSHOTS } from "./vm-snapshot.ts";
-
-/** Users have asked for these snapshots of a VM. */
-export interface RequestedSnapshots {
-  readonly names: readonly string[];
-  /** The VM has had this many at once. The number never falls, because the VM may go back to older disks. */
-  readonly peakCount: number;
-}
-
-/** The node of a copy needs these beside its spec, which keeps the settings with which the copy began. */
-export interface CopyLimits {
-  readonly rootBytes: number;
-  readonly snapshotCount: number;
-}
 
 export interface DiskLimit {
   readonly sizeBytes: number;

@@ -1,6 +1,5 @@
 /** Declares where the scheduler has put a VM and its disk copy, how the VM moves, and why nodes were refused. */
 import type { TraceContext } from "#base/trace-context.ts";
-import type { RequestedSnapshots } from "#disks/rules/copy-limits.ts";
 import type { DiskSet } from "#disks/rules/disk-set.ts";
 import type { DiskVolume, VmDisk } from "./vm-disk.ts";
 import type { VmExit } from "./vm-exit.ts";
@@ -45,6 +44,19 @@ export interface VmPlacement {
   readonly requestedSnapshots?: RequestedSnapshots | undefined;
   /** The store may have forgotten what happened to the VM before this time. */
   readonly recoveryTimeMs?: number | undefined;
+}
+
+/** Users have asked for these snapshots of a VM. See `copy-limits.ts`. */
+export interface RequestedSnapshots {
+  readonly names: readonly string[];
+  /** The VM has had this many at once. The number never falls, because the VM may go back to older disks. */
+  readonly peakCount: number;
+}
+
+/** The node of a copy needs these beside its spec, which keeps the settings with which the copy began. */
+export interface CopyLimits {
+  readonly rootBytes: number;
+  readonly snapshotCount: number;
 }
 
 /** A copy of the VM's disks on a second node, which gets every write of the guest. */

@@ -11,9 +11,8 @@ import type { VolumeReport, WantedVolume } from "./vm-disk.ts";
 import type { VmExit, VmExitCause } from "./vm-exit.ts";
 import type { VmSpecValues } from "./vm-fields.ts";
 import type { PublishedPort } from "./vm-network.ts";
-import type { VmDiskCopy, VmMigration, VmPlacement } from "./vm-placement.ts";
+import type { CopyLimits, VmDiskCopy, VmMigration, VmPlacement } from "./vm-placement.ts";
 import type { SecretVersions } from "../secret/vm-secrets.ts";
-import type { CopyLimits } from "#disks/rules/copy-limits.ts";
 
 export const vmStates = [
   "pending",
