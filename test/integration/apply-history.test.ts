@@ -5,6 +5,8 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
 import { STORE_PREFIX } from "#store/kv/keys.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
+import { wantedSettings } from "#model/vm/vm-intent.ts";
 import { applied, createApplyScene, groupTable, vmTable } from "#test/support/apply-scene.ts";
 import { aKernel } from "#test/support/image-files.ts";
 import { startProjects } from "#test/support/project-scene.ts";
@@ -168,4 +170,26 @@ test("users see and undo only the applies of their projects, with their own righ
   assert.doesNotMatch(await vic.run(`applies ${id}`), /vcpus/);
   for (const command of [`applies ${id}`, `undo ${id}`]) assert.match(await bob.fail(command), /there is no apply/);
   assert.doesNotMatch(await bob.run("applies --all-projects"), new RegExp(id));
+});
+
+test("a name that stood for a shared image has that content again after an undo", async (t) => {
+  const scene = await createApplyScene(t);
+  const users = vmTable("db", 'image = "tiny"') + groupTable("web", 'image = "tiny"');
+  await scene.succeed("image", "import", "tiny", "--kernel", await scene.write("kernel", aKernel(5000)));
+  const shared = digestOfTiny(scene);
+  for (const verb of ["share", "delete"]) await scene.succeed("image", verb, "tiny");
+  await applied(scene, users);
+  await scene.write("kernel", aKernel(6000));
+  await applied(scene, `[[image]]\nname = "tiny"\nkernel = "kernel"\n${users}`);
+  assert.notEqual(digestOfTiny(scene), shared);
+
+  await scene.succeed("undo");
+  await scene.succeed("vm", "create", "later", "--image", "tiny");
+  const view = scene.api.cache.snapshot();
+  const vms = ["db", "later"].map((name) => wantedSettings(view.findVm(name)?.intent ?? assert.fail()));
+  const [version] = view.object(groupKind, "default", "web")?.assigned?.versions ?? [];
+  assert.deepEqual(
+    [...vms, version].map((each) => each?.imageDigest),
+    [shared, shared, shared],
+  );
 });

@@ -15,7 +15,7 @@ import { withoutSecrets } from "#model/vm/vm-spec.ts";
 import { qualifiedName, SHARED, splitQualifiedName } from "#model/project.ts";
 import { MAXIMUM_EARLIER_VERSIONS } from "#model/image/image-versions.ts";
 import { hasSameContent } from "#base/same-content.ts";
-import { noUsage, usageOfImage } from "#model/quota.ts";
+import { noUsage, type Usage, usageOfImage } from "#model/quota.ts";
 import { settle } from "../kv/compare-and-swap.ts";
 import {
   imageDeletionKey,
@@ -122,8 +122,16 @@ export function createImageRepository(store: KeyValueStore, withinQuota = withou
       isNew = existing?.value.digest !== image.digest;
       const earlier = isNew && existing ? await readEarlier(store, qualifiedName(image), options) : [];
       if (isNew && existing) requireReplaceable(existing.value, image, earlier, options?.allowsNewVersion === true);
-      const { stored, success, usage } = planImageWrite(settled(image), existing?.value, earlier, options);
-      const transaction = once(stored, { compare: [unchanged(key, existing), ...compare], success });
+      const sharedKey = imageKey(qualifiedName({ project: SHARED, name }));
+      const mayShadow = existing === undefined && options?.isForApply === true;
+      const shared = mayShadow ? await readRecord(store, sharedKey, imageCodec, options) : undefined;
+      const { stored, success, usage } =
+        existing === undefined
+          ? planFirstVersion(settled(image), shared?.value)
+          : planImageWrite(settled(image), existing.value, earlier, options);
+      // If the shared image were deleted in between, its content could be removed.
+      const read = [unchanged(key, existing), ...(shared === undefined ? [] : [unchanged(sharedKey, shared)])];
+      const transaction = once(stored, { compare: [...read, ...compare], success });
       return withinQuota(
         { project, title: `${kindOf(image)} ${name}`, usage, addsRecords: true },
         transaction,
@@ -231,23 +239,20 @@ function settled({ replacedDigest: _replacedDigest, ...image }: ImageManifest): 
   return image;
 }
 
+interface ImageWrite {
+  readonly stored: ImageManifest;
+  readonly success: readonly StoreOperation[];
+  readonly usage: Usage;
+}
+
 function planImageWrite(
   image: ImageManifest,
-  existing: ImageManifest | undefined,
+  existing: ImageManifest,
   earlier: readonly ImageManifest[],
   { isForApply = false }: WriteOptions = {},
-) {
+): ImageWrite {
   const name = qualifiedName(image);
   const undeleted = deleteKey(imageDeletionKey(name, image.digest));
-  if (existing === undefined) {
-    const holder = create(ObjectReferenceSchema, { kind: kindOf(image), project: image.project, name: image.name });
-    const uses = projectUseKeys(image).map((use) => putRecord(use, holderCodec, holder));
-    return {
-      stored: image,
-      success: [putRecord(imageKey(name), imageCodec, image), ...uses, undeleted],
-      usage: usageOfImage(image),
-    };
-  }
   if (existing.digest === image.digest) {
     // An apply compares the source, and would import it again for ever.
     const stored = image.source === undefined ? existing : { ...existing, source: image.source };
@@ -263,6 +268,26 @@ function planImageWrite(
   const success = [...replaceVersion(existing, stored), undeleted];
   const diskBytes = usageOfImage(image, existing, ...earlier).diskBytes - usageOfImage(existing, ...earlier).diskBytes;
   return { stored, success, usage: { ...noUsage, diskBytes } };
+}
+
+/**
+ * The project's first image with a name hides a shared one. The shared content becomes its earlier version, so that the
+ * apply can go back to it. Deleting the new image could not do that, because VMs use it until they have gone back.
+ */
+function planFirstVersion(image: ImageManifest, shared: ImageManifest | undefined): ImageWrite {
+  const name = qualifiedName(image);
+  const holder = create(ObjectReferenceSchema, { kind: kindOf(image), project: image.project, name: image.name });
+  const uses = projectUseKeys(image).map((use) => putRecord(use, holderCodec, holder));
+  const isHidden = shared !== undefined && shared.guest === undefined && shared.digest !== image.digest;
+  const earlier = isHidden ? [{ ...shared, project: image.project }] : [];
+  const stored = isHidden ? { ...image, replacedDigest: shared.digest } : image;
+  const success = [
+    putRecord(imageKey(name), imageCodec, stored),
+    ...earlier.map((version) => putRecord(imageVersionKey(name, version.digest), imageCodec, version)),
+    ...uses,
+    ...[image, ...earlier].map(({ digest }) => deleteKey(imageDeletionKey(name, digest))),
+  ];
+  return { stored, success, usage: usageOfImage(image, ...earlier) };
 }
 
 function replaceVersion(present: ImageManifest, next: ImageManifest): readonly StoreOperation[] {
