@@ -56,6 +56,8 @@ function at(start: number, value: string): FoundCredential {
 
 /** Returns the first group of each match. The pattern needs the flags `d` and `g`. */
 function matchesOf(pattern: RegExp, text: string, offset = 0): readonly FoundCredential[] {
+  // Most texts have no match, and `matchAll` would copy the pattern for each of them.
+  if (text.search(pattern) === -1) return [];
   return Array.from(text.matchAll(pattern), (match) => at(offset + (match.indices?.[1]?.[0] ?? 0), match[1] ?? ""));
 }
 
