@@ -1,5 +1,5 @@
 /** Defines the record that objects keep of the `blixard apply` that wrote them. Pure. */
-import { describe, hasControlCharacter, invalid } from "./names.ts";
+import { hasControlCharacter, invalid } from "./names.ts";
 
 const MAXIMUM_LENGTH = 300;
 const MAXIMUM_REFERENCES = 512;
@@ -52,7 +52,7 @@ export function callerWithFile(caller: string, file: string): string {
 /** The name of a file or of a set of objects. It may be empty. @throws BlixardError INVALID_ARGUMENT */
 export function parseOrigin(text: string, field: string, maximumLength = MAXIMUM_LENGTH): string {
   if (text.length <= maximumLength && !hasControlCharacter(text)) return text;
-  throw invalid(field, `${describe(text)} cannot be used`, `Use at most ${maximumLength} characters on one line.`);
+  throw invalid(field, "this text cannot be used", `Use at most ${maximumLength} characters on one line.`);
 }
 
 /** Each request of an apply has such an operation ID, which no caller can choose. Records thus show which apply wrote them. */

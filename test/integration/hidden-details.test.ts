@@ -1,242 +1,239 @@
 /**
- * Viewers see no commands and no kernel arguments, and users of a project see no addresses of nodes, by any call.
+ * No call shows what its caller must not read: nobody a secret or a credential, viewers no command, and users of a
+ * project no address of a node.
  *
- * Marked values are planted wherever the cluster keeps or reports such things. Then a user sends every call of the API,
- * and all answers and errors are searched for the marks. A user who may see them shows that the calls find them.
+ * Values are planted wherever the cluster keeps or reports such things. Then each role sends every call that it may, and
+ * all answers and errors are searched for them. `hide-details.test.ts` tries every field of every answer.
  */
 import assert from "node:assert/strict";
-import { test, type TestContext } from "node:test";
-import { create, type DescMethod, type Message, toJsonString } from "@bufbuild/protobuf";
+import { test } from "node:test";
+import { inspect } from "node:util";
+import { type DescField, type DescMessage, type Message, toJsonString } from "@bufbuild/protobuf";
+import { isReflectMessage, reflect, type ReflectList, type ReflectMessage } from "@bufbuild/protobuf/reflect";
 import type { Transport } from "@connectrpc/connect";
-import { apiServices } from "#api/api-services.ts";
-import { hideDetails } from "#api/call/hide-details.ts";
 import { rulesOf } from "#api/call/method-rules.ts";
-import { BlixardError, causeChain } from "#base/errors.ts";
-import { ReadLogsResponseSchema } from "#gen/api/blixard/v1/log_pb.ts";
-import { ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
-import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { PlannedChangeSchema } from "#gen/api/blixard/v1/apply_pb.ts";
+import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
+import { ImageSchema } from "#gen/api/blixard/v1/image_pb.ts";
+import { FileMountSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { allKinds } from "#kinds/all-kinds.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
-import { cancelRelease } from "#kinds/declared/group/versions.ts";
-import { jobKind } from "#kinds/declared/job/job.ts";
-import { assignedOf, changeActiveRun } from "#kinds/declared/job/runs.ts";
-import { type Kind, type KindMessage, nameOf, type ObjectOf } from "#kinds/kind.ts";
-import { volumeKind, withData } from "#kinds/declared/volume.ts";
-import { objectKey, placementKey } from "#store/kv/keys.ts";
-import { objectCodec, placementCodec } from "#store/records/codecs.ts";
-import { createStatusRepository } from "#store/repositories/status-repository.ts";
-import { putRecord } from "#store/writes/transaction-parts.ts";
-import { noMachines } from "#test/support/api-server.ts";
-import { assignVm } from "#test/support/assign-vm.ts";
-import { aDiskSet, aPlacement } from "#test/support/placement-fixtures.ts";
-import { startProjects } from "#test/support/project-scene.ts";
-import { buildSpan } from "#test/support/spans.ts";
-import { anImage, aRegistration, aReportOrder, aSavedMachine, aSpec, aStatus } from "#test/support/store-fixtures.ts";
-import { fromRpcError } from "#wire/rpc-error.ts";
+import { type Grants, hasRole, isUserRole, mayCall } from "#model/access/principal.ts";
+import { type Answer, linesFor, methodsOfUsers, send } from "#test/support/every-call.ts";
+import { FOR_NOBODY, FOR_OPERATORS, IPV4, startPlantedShop } from "#test/support/planted-shop.ts";
+import type { ProjectScene } from "#test/support/project-scene.ts";
+import { audienceOf } from "#wire/hidden-values.ts";
+import { imageToMessage } from "#wire/image-message.ts";
 
-const MARK = "marked";
-const [IPV4, IPV6] = ["192.168.77.1", "fd77::1"];
 const ADDRESS = /192\.168\.77\.1\b|fd77::1/;
-const TROUBLE = `cannot reach ${IPV4}:7001 or [${IPV6}]:7001`;
-const TRACE_ID = "5e".repeat(16);
-const commands = {
-  commandLine: `${MARK}=kernel`,
-  readyCommand: `${MARK}-ready`,
-  renewCommand: `${MARK}-renew`,
-  entrypoint: [`${MARK}-entrypoint`],
-  command: [`${MARK}-command`],
-};
+const COMMAND = new RegExp(FOR_OPERATORS);
+/** Shorter values also occur by chance. */
+const SHORTEST_SECRET = 8;
 
-function fail(): never {
-  throw new BlixardError("NETWORK_UNAVAILABLE", TROUBLE, { hint: TROUBLE, cause: new Error(TROUBLE) });
-}
-
-/** Each object of the project shop is named `web`, apart from the template. */
-async function startShop(context: TestContext) {
-  const report = { problems: [TROUBLE], flows: [], isTruncated: false, paths: [], floatingAddresses: [] };
-  const scene = await startProjects(context, {
-    planes: { inspect: async () => report, probePath: async () => fail(), probePort: async () => fail() },
-    machines: { ...noMachines, readLog: fail, listSnapshots: async () => fail(), saveGuest: async () => fail() },
-  });
-  const { api, owner } = scene;
-  const run = (command: string) => owner.run(`${command} --project shop`);
-  function plant<T extends KindMessage>(kind: Kind<T>, change: (object: ObjectOf<T>) => ObjectOf<T>) {
-    const object = api.cache.snapshot().object(kind, "shop", "web") ?? assert.fail();
-    const put = putRecord(objectKey(nameOf(kind, object)), objectCodec(kind), change(object));
-    return api.store.transact({ compare: [], success: [put] });
-  }
-  const registration = aRegistration({
-    addresses: [IPV4],
-    apiAddress: `[${IPV6}]:7001`,
-    tunnel: { address: IPV4, port: 7001, wireGuard: undefined },
-  });
-  await api.nodes.register({ registration, instanceId: "first", leaseTtlMs: 600_000 });
-  for (const project of ["shop", "blog"]) await owner.run(`project create ${project}`);
-  const commandLine = `blixard.workload=container ${MARK}=image`;
-  const files = { disk: "", kernel: "/vmlinux", initrd: "", digest: "", firmware: "" };
-  await scene.addImage("shop", "web", {
-    commandLine,
-    source: { ...files, commandLine, guestAgent: true, plainHttp: false },
-  });
-  const spec = { ...aSpec({ image: "web" }), ...commands };
-  await scene.addImage("shop", "saved", { guest: { machine: aSavedMachine(), bootMs: 1, spec, fromImage: false } });
-  await run("network create web");
-  await run("volume create web --size 1MiB");
-  await plant(volumeKind, (volume) =>
-    withData(volume, { hasData: true, diskSets: [aDiskSet()], nodeAddresses: { "node-1": `${IPV4}:7001` } }),
-  );
-  await run("service create web --network web --select app=web --port 80 --publish 0.0.0.0:8080");
-  const options = `--cmdline ${commands.commandLine} --ready-command ${commands.readyCommand} --renew-command ${commands.renewCommand}`;
-  await run(`group create web --image web ${options} --live-command ${MARK}-live`);
-  await run(`job create web --image web ${options}`);
-  await plant(groupKind, (group) => ({
-    ...group,
-    assigned: { ...cancelRelease(group, create(ChangeSchema), "undone", TROUBLE), problem: TROUBLE },
-  }));
-  await plant(jobKind, (job) => ({ ...job, assigned: changeActiveRun(assignedOf(job), { message: TROUBLE }) }));
-  await run(`vm create web --image web --network web --label app=web ${options}`);
-  const vmId = api.cache.snapshot().findVm("web", "shop")?.intent.id ?? assert.fail();
-  const placement = aPlacement({ vmId, diskSets: [aDiskSet({ ownerId: vmId, state: "older", reason: TROUBLE })] });
-  const success = [putRecord(placementKey(vmId), placementCodec, placement)];
-  await api.store.transact({ compare: [], success });
-  await assignVm(api.store, vmId);
-  const statuses = createStatusRepository(api.store);
-  await statuses.report(aStatus({ vmId, message: TROUBLE, warnings: [TROUBLE] }), aReportOrder());
-  const description = { project: "shop", vmName: "left", spec, imageDigest: anImage().digest };
-  const orphan = aStatus({ state: "stopped", message: TROUBLE, orphan: { description, diskBytes: 1 } });
-  await api.cache.waitForRevision((await statuses.report(orphan, aReportOrder())) ?? 0n);
-  await run(`vm update web --cmdline ${MARK}=pending`);
-  const attributes = {
-    ...{ "blixard.vm.id": vmId, "blixard.project.name": "shop" },
-    ...{ "process.executable.name": `${MARK}-program`, "server.address": IPV4, "network.peer.address": IPV6 },
-  };
-  api.traces.set(TRACE_ID, [buildSpan({ traceId: TRACE_ID, attributes, status: { code: "error", message: TROUBLE } })]);
-  return scene;
-}
-
-/** Each method takes the fields that it has. */
-const everyRequest = [
-  { project: "shop" },
-  { allProjects: true },
-  { project: "shop", name: "saved" },
-  { project: "shop", name: "web", vm: "web", host: "web", port: 80, subject: { case: "traceId", value: TRACE_ID } },
-];
-
-/** All messages of the answer until a watch is complete, or the error. */
-async function call(transport: Transport, method: DescMethod, fields: object): Promise<string> {
-  const end = new AbortController();
-  const request = create(method.input, fields as never);
-  const texts: string[] = [];
-  try {
-    if (method.methodKind === "unary") {
-      const { message } = await transport.unary(method as never, undefined, undefined, {}, request as never);
-      return toJsonString(method.output, message as Message);
+/** Returns the fields that the messages have set, with their texts. */
+function findValues(messages: readonly ReflectMessage[], found = new Map<DescField, string[]>()) {
+  for (const message of messages) {
+    for (const field of message.fields.filter((each) => message.isSet(each))) {
+      const value = message.get(field);
+      const items: unknown[] =
+        field.fieldKind === "list" || field.fieldKind === "map" ? [...(value as ReflectList).values()] : [value];
+      const texts = items.flatMap((item) =>
+        item instanceof Uint8Array ? Buffer.from(item).toString("latin1") : typeof item === "string" ? item : [],
+      );
+      found.getOrInsert(field, []).push(...texts);
+      findValues(
+        items.filter((item) => isReflectMessage(item)),
+        found,
+      );
     }
-    const input = (async function* () {
-      yield request;
-    })();
-    for await (const message of (await transport.stream(method as never, end.signal, 0, {}, input as never)).message) {
-      texts.push(toJsonString(method.output, message as Message));
-      if (texts.at(-1)?.includes('"synced"')) break;
-    }
-  } catch (error) {
-    const failure = fromRpcError(error);
-    texts.push(`${String(error)} ${causeChain(failure).join()} ${failure.hint}`);
-  } finally {
-    end.abort();
   }
-  return texts.join("\n");
+  return found;
 }
 
-/** Resolves with the names of the methods whose answers match. Reads come first, because the others change things. */
-async function sweep(transport: Transport, pattern: RegExp, only?: "reads"): Promise<readonly string[]> {
-  const all = apiServices.flatMap(({ descriptor }) => descriptor.methods);
-  const { reads = [], others = [] } = Object.groupBy(all, (method) =>
-    rulesOf(method).requiredRole === "viewer" ? "reads" : "others",
+function storedValues({ api }: ProjectScene): ReadonlyMap<DescField, readonly string[]> {
+  const view = api.cache.snapshot();
+  const objects = allKinds.flatMap((kind) =>
+    [...view.objects(kind)].map((each) => reflect(kind.schema, each as Message)),
   );
-  const found = new Set<string>();
-  for (const method of only === "reads" ? reads : [...reads, ...others]) {
-    // The subject of a trace is a oneof, but that of a problem is a text.
-    const own = "subject" in method.input.field ? { subject: "vm/web" } : {};
-    const fitting = everyRequest.map((each) => ("subject" in each ? { ...each, ...own } : each));
-    const requests = new Map(fitting.map((each) => [toJsonString(method.input, create(method.input, each)), each]));
-    for (const fields of requests.values())
-      if (pattern.test(await call(transport, method, fields))) found.add(method.name);
+  const images = [...view.images.values()].map(({ value }) => reflect(ImageSchema, imageToMessage(value, [])));
+  return findValues([...objects, ...images]);
+}
+
+function fieldsIn(schema: DescMessage, found = new Set<DescField>()): ReadonlySet<DescField> {
+  for (const field of schema.fields)
+    if (!found.has(field) && found.add(field) && field.message) fieldsIn(field.message, found);
+  return found;
+}
+
+/** Sends every call that the caller may make. It fails if an answer lacks its content, or has a secret. */
+async function sweep(scene: ProjectScene, transport: Transport, grants: Grants): Promise<readonly Answer[]> {
+  const secrets = [...storedValues(scene)]
+    .flatMap(([field, texts]) => (audienceOf(field) === "nobody" ? texts.flatMap((text) => text.split("\n")) : []))
+    .filter((text) => text.length >= SHORTEST_SECRET && !text.startsWith("-----") && !text.startsWith("#!"));
+  const principal = { kind: "user", name: "", ...grants } as const;
+  const answers: Answer[] = [];
+  const mistakes: string[] = [];
+  for (const line of linesFor(scene.api)) {
+    const { requiredRole: role, scope } = rulesOf(line.method);
+    const isInShop = isUserRole(role) && (scope === "project" || scope === "any-project");
+    // Other calls are refused before their handlers run.
+    if (!(isInShop ? hasRole(principal, role, "shop") : mayCall(principal, role, scope))) continue;
+    const answer = await send(transport, line);
+    const { method, outcome, text } = answer;
+    if (outcome !== line.outcome) mistakes.push(`${method.name} ends with ${outcome}: ${text.slice(0, 200)}`);
+    // A snapshot is the whole store, whose encryption has its own tests.
+    const leak =
+      method.name === "SaveSnapshot" ? undefined : [FOR_NOBODY, ...secrets].find((secret) => text.includes(secret));
+    if (leak !== undefined)
+      mistakes.push(`${method.name} shows ${text.slice(Math.max(0, text.indexOf(leak) - 100)).slice(0, 150)}`);
+    answers.push(answer);
   }
-  return [...found];
+  assert.deepEqual(mistakes, []);
+  return answers;
+}
+
+function callsWith(pattern: RegExp, answers: readonly Answer[]): readonly string[] {
+  return answers.filter(({ text }) => pattern.test(text)).map(({ method }) => method.name);
 }
 
 function assertIncludes(found: readonly string[], names: string): void {
-  assert.deepEqual(
-    names.split(" ").filter((name) => !found.includes(name)),
-    [],
-    "these calls did not find the marks",
-  );
+  const missing = names.split(" ").filter((name) => !found.includes(name));
+  assert.deepEqual(missing, [], "these calls did not find the planted values");
 }
 
-test("viewers see no commands and no kernel arguments", async (context) => {
-  const scene = await startShop(context);
-  const [agent, marked] = [await scene.startAgent(), new RegExp(MARK)];
-  const operator = await scene.logIn("ada", "--role operator --project shop");
-  assertIncludes(
-    await sweep(operator.transport(agent), marked, "reads"),
-    "GetVm ListVms SearchVms WatchVms GetImage ListImages GetTemplate GetTrace GetGroup ListJobs",
+const inShop = (role: "viewer" | "operator"): Grants => ({ role: undefined, projects: new Map([["shop", role]]) });
+
+test("no call shows a role more than it may read", async (context) => {
+  const scene = await startPlantedShop(context);
+
+  await context.test("this test knows every call, and has a value in every hidden field", () => {
+    const known = new Set(linesFor(scene.api).map(({ method }) => method));
+    assert.deepEqual(
+      methodsOfUsers.filter((method) => !known.has(method)).map(String),
+      [],
+      "add these to every-call.ts",
+    );
+    const planted = storedValues(scene);
+    const hidden = [
+      ...methodsOfUsers.reduce((found, { output }) => found.union(fieldsIn(output)), new Set<DescField>()),
+    ];
+    // A plan repeats planted settings, and an archive has only a digest.
+    const isDerived = (field: DescField) =>
+      field.parent === PlannedChangeSchema || field === FileMountSchema.field.archive;
+    const missing = hidden.filter(
+      (field) => audienceOf(field) !== "viewers" && !planted.has(field) && !isDerived(field),
+    );
+    assert.deepEqual(missing.map(String), [], "plant these in planted-shop.ts");
+  });
+
+  await context.test("a viewer of the cluster reads addresses, but no command", async () => {
+    const viewer = await scene.logIn("bob", "--role viewer");
+    const answers = await sweep(scene, viewer.transport(), { role: "viewer" });
+    assert.deepEqual(callsWith(COMMAND, answers), []);
+    assertIncludes(
+      callsWith(ADDRESS, answers),
+      "GetVm ListVms WatchVms ExplainVm ReadVmLog ListTrash GetTrace ExplainConnection InspectNetwork GetVolume GetGroup GetJob",
+    );
+    assertIncludes(callsWith(/"Ready command"/, answers), "ExplainGroup ExplainService");
+    assert.equal((await viewer.client(VmService).searchVms({ project: "shop", text: FOR_OPERATORS })).vms.length, 0);
+  });
+
+  await context.test("a viewer of the project reads neither, although it is an admin of another one", async () => {
+    await scene.owner.run("access create eve --role admin --project blog");
+    const eve = await scene.logIn("eve", "--role viewer --project shop");
+    const answers = await sweep(scene, eve.transport(await scene.startAgent()), inShop("viewer"));
+    assert.deepEqual([...callsWith(COMMAND, answers), ...callsWith(ADDRESS, answers)], []);
+  });
+
+  await context.test(
+    "an operator of the project reads commands without their credentials, and no address",
+    async () => {
+      const rights = ["host-ports", "host-names", "backup-targets", "delete-backups"] as const;
+      const ada = await scene.logIn("ada", `--role operator --project shop --allow ${rights.join(" --allow ")}`);
+      assert.match(await ada.run("vm get web"), /cannot reach node-1:7001/);
+      assert.doesNotMatch(await ada.fail("network create near --range 192.168.77.0/24"), ADDRESS);
+      const answers = await sweep(scene, ada.transport(), { ...inShop("operator"), rights });
+      assert.deepEqual(callsWith(ADDRESS, answers), []);
+      assertIncludes(
+        callsWith(COMMAND, answers),
+        "GetVm ListVms SearchVms WatchVms CreateVm UpdateVm DeleteVm GetImage ListImages GetTemplate GetTrace GetGroup UpdateGroup ListJobs ExplainGroup ExplainService GetApply UndoApply Export",
+      );
+    },
   );
-  const viewer = await scene.logIn("bob", "--role viewer");
-  assert.deepEqual(await sweep(viewer.transport(), marked), []);
-  // The role in another project gives nothing here.
-  await scene.owner.run("access create eve --role admin --project blog");
-  const mixed = await scene.logIn("eve", "--role viewer --project shop");
-  assert.deepEqual(await sweep(mixed.transport(agent), marked), []);
-  assert.equal((await viewer.client(VmService).searchVms({ project: "shop", text: MARK })).vms.length, 0);
+
+  await context.test("the node has logged, audited and traced no command and no credential", () => {
+    const { logs, spans } = scene.api.telemetry;
+    const recorded = [...logs, ...spans].map((each) => inspect(each, { depth: null, breakLength: Infinity }));
+    assert.ok(recorded.some((text) => text.includes("UpdateVm web: accepted")));
+    // The audit names the program of `vm exec` on purpose.
+    const settings = recorded.filter((text) => !/(Exec|RunCommand) web: accepted/.test(text));
+    assert.deepEqual(
+      settings.filter((text) => COMMAND.test(text) || text.includes(FOR_NOBODY)),
+      [],
+    );
+  });
 });
 
-test("a watch stops showing commands when its caller becomes a viewer", async (context) => {
-  const scene = await startShop(context);
+test("callers whose answers have hidden values", async (context) => {
+  const scene = await startPlantedShop(context);
   const eve = await scene.logIn("eve", "--role operator --project shop");
-  const end = new AbortController();
-  context.after(() => end.abort());
-  let isViewer = false;
-  for await (const event of eve.client(VmService).watchVms({ vm: "web" }, { signal: end.signal })) {
-    const text = toJsonString(VmService.method.watchVms.output, event);
-    if (text.includes("later")) return assert.doesNotMatch(text, new RegExp(MARK));
-    if (isViewer) continue;
-    isViewer = true;
-    await scene.owner.run("access create eve --role viewer --project shop");
-    await scene.owner.run("vm update web --label when=later --project shop");
-  }
-  assert.fail("the watch has ended");
-});
+  const [vms, groups] = [eve.client(VmService), eve.client(GroupService)];
+  const view = () => scene.api.cache.snapshot();
 
-test("users of a project see the names of nodes, but not their addresses", async (context) => {
-  const scene = await startShop(context);
-  const viewer = await scene.logIn("bob", "--role viewer");
-  assertIncludes(
-    await sweep(viewer.transport(), ADDRESS, "reads"),
-    "GetVm ListVms WatchVms ExplainVm ReadVmLog ListTrash GetTrace ExplainConnection InspectNetwork GetVolume GetGroup GetJob",
-  );
-  const eve = await scene.logIn("eve", "--role admin --project shop --allow host-ports");
-  assert.match(await eve.run("vm get web"), /cannot reach node-1:7001/);
-  assert.doesNotMatch(await eve.fail("network create near --range 192.168.77.0/24"), ADDRESS);
-  assert.deepEqual(await sweep(eve.transport(await scene.startAgent()), ADDRESS), []);
-});
+  await context.test("can send back what they have read, and the true values stay", async () => {
+    const readVm = () => view().findVm("web", "shop")?.intent.pending?.spec ?? assert.fail();
+    const readGroup = () => view().object(groupKind, "shop", "web") ?? assert.fail();
+    const [vm, group] = [readVm(), readGroup()];
+    const { command, entrypoint, readyCommand, programs, labels } =
+      (await vms.getVm({ vm: "web" })).vm?.pending?.spec ?? assert.fail();
+    assert.match(readyCommand, /-p\(not shown\)$/);
+    await vms.updateVm({ vm: "web", spec: { command, entrypoint, readyCommand, programs, labels, vcpus: 2 } });
+    assert.deepEqual(readVm(), { ...vm, vcpus: 2 });
 
-test("a project sees the address at which an admin has published its port", async (context) => {
-  const scene = await startShop(context);
-  await scene.owner.run(`vm create db --image web --publish ${IPV4}:5432:5432 --project shop`);
-  const eve = await scene.logIn("eve", "--role operator --project shop");
-  for (const command of ["vm get db", "export"]) assert.match(await eve.run(command), /192\.168\.77\.1:5432/);
-});
+    const { spec = assert.fail(), metadata } = await groups.getGroup({ name: "web" });
+    const shown = { ...(spec.vm ?? assert.fail()), files: [] };
+    await groups.updateGroup({ name: "web", labels: metadata?.labels ?? {}, spec: { ...spec, vm: shown, count: 5 } });
+    assert.deepEqual([readGroup().spec.vm, readGroup().metadata.labels], [group.spec.vm, group.metadata.labels]);
+    assert.equal(readGroup().spec.count, 5);
+  });
 
-test("a project reads its logs as its guests have written them", () => {
-  const principal = {
-    kind: "user",
-    name: "eve",
-    role: undefined,
-    projects: new Map([["shop", "viewer"] as const]),
-  } as const;
-  const page = create(ReadLogsResponseSchema, { entries: [{ text: TROUBLE, attributes: { "client.address": IPV4 } }] });
-  assert.deepEqual(
-    hideDetails(ReadLogsResponseSchema, page, { principal, project: "shop", nodeAt: () => "node-1" }),
-    page,
-  );
+  await context.test("cannot store a placeholder in place of a value", async () => {
+    const { command } = (await vms.getVm({ vm: "web" })).vm?.pending?.spec ?? assert.fail();
+    const refusal = { message: /command: it contains "\(not shown\)"/ };
+    const spec = { image: "web", command };
+    await assert.rejects(vms.updateVm({ vm: "web", spec: { command: [...command, "--more"] } }), refusal);
+    await assert.rejects(vms.createVm({ name: "copy", spec }), refusal);
+    await assert.rejects(groups.createGroup({ name: "copy", spec: { vm: spec } }), refusal);
+    await vms.createVm({ name: "own-text", spec: { image: "web", environment: ["A=(not shown)"] } });
+  });
+
+  await context.test("read no command in an error", async () => {
+    const readyCommand = `${FOR_OPERATORS} \u0007`;
+    await assert.rejects(vms.updateVm({ vm: "web", spec: { readyCommand } }), /readyCommand: this text cannot be used/);
+  });
+
+  await context.test("see the address at which an admin has published their port", async () => {
+    await scene.owner.run(`vm create db --image web --publish ${IPV4}:5432:5432 --project shop`);
+    for (const command of ["vm get db", "export"]) assert.match(await eve.run(command), /192\.168\.77\.1:5432/);
+  });
+
+  await context.test("read no more commands in a watch when they become viewers", async () => {
+    const end = new AbortController();
+    context.after(() => end.abort());
+    let isViewer = false;
+    for await (const event of vms.watchVms({ vm: "web" }, { signal: end.signal })) {
+      const text = toJsonString(VmService.method.watchVms.output, event);
+      if (text.includes("later")) return assert.doesNotMatch(text, COMMAND);
+      if (isViewer) continue;
+      isViewer = true;
+      await scene.owner.run("access create eve --role viewer --project shop");
+      await scene.owner.run("vm update web --label when=later --project shop");
+    }
+    assert.fail("the watch has ended");
+  });
+
+  await context.test("read no secret and no credential by any call, even as admins", async () => {
+    const admin = await scene.logIn("ada", "--role admin");
+    assertIncludes(callsWith(COMMAND, await sweep(scene, admin.transport(), { role: "admin" })), "GetVm GetGroup");
+  });
 });

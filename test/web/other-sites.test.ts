@@ -19,7 +19,7 @@ driver = "simulated"
 [observability.metrics.http_server]
 bind = "127.0.0.1:0"
 `;
-const ARGUMENTS = "password=<b>hunter2</b>";
+const ARGUMENTS = "echo <b>hunter2</b>";
 
 const resources = new AsyncDisposableStack();
 let node: TestNode;

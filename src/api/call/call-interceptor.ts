@@ -16,7 +16,7 @@ import { FULL_DISK_HINT, writeDataTime } from "#wire/data-time.ts";
 import { writeRefusedKeysHeader, writeServersHeader } from "#wire/servers-header.ts";
 import { isUnexpected, toConnectError } from "./errors.ts";
 import { paced } from "./guest-traffic.ts";
-import { hideDetails, hideErrorDetails, type Reader } from "./hide-details.ts";
+import { hideDetails, hideErrorDetails, type Reader, readerOf } from "./hide-details.ts";
 import { describeRequest } from "./request-attributes.ts";
 
 /** These errors are about objects that this node reads from its copy of the store. */
@@ -65,15 +65,7 @@ export function createCallInterceptor(
     return hideErrorDetails(toConnectError(withFullDisk(known, fullServerId?.())), reader);
   }
 
-  function readerOf(call: Call | undefined): Reader | undefined {
-    // A call that is forwarded is public here. The server filters its answer.
-    if (call === undefined || call.rules.requiredRole === "public") return undefined;
-    return {
-      principal: call.latestPrincipal,
-      project: call.selection?.project,
-      nodeAt: (address) => projects?.()?.nodeAt(address),
-    };
-  }
+  const readerFor = (call: Call | undefined): Reader | undefined => readerOf(call, projects?.());
 
   async function* relay(
     messages: AsyncIterable<MessageShape<DescMessage>>,
@@ -85,10 +77,10 @@ export function createCallInterceptor(
       for (;;) {
         const next = await unlessAborted(iterator.next(), signal);
         if (next.done === true) return;
-        yield hideDetails(method.output, next.value, readerOf(call));
+        yield hideDetails(method.output, next.value, readerFor(call));
       }
     } catch (error) {
-      throw describe(error, readerOf(call));
+      throw describe(error, readerFor(call));
     } finally {
       // This is not awaited, because a handler that hangs must not keep the call open.
       iterator.return?.().catch(() => undefined);
@@ -109,9 +101,9 @@ export function createCallInterceptor(
         writeRefusedKeysHeader(response.header, refusedKeys?.() ?? []);
       }
       if (response.stream) return withPace({ ...response, message: relay(response.message, request, call) }, call);
-      return { ...response, message: hideDetails(request.method.output, response.message, readerOf(call)) };
+      return { ...response, message: hideDetails(request.method.output, response.message, readerFor(call)) };
     } catch (error) {
-      throw describe(error, readerOf(call));
+      throw describe(error, readerFor(call));
     }
   };
 }

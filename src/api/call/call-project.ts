@@ -25,6 +25,7 @@ import {
 import { invalid } from "#model/names.ts";
 import { projectNotFound } from "#model/not-found.ts";
 import { parseProjectName } from "#model/project.ts";
+import type { PrivateValues } from "#store/cache/project-directory.ts";
 import type { Call, Refusal } from "./call.ts";
 import { fieldsOf } from "./request-attributes.ts";
 
@@ -34,6 +35,8 @@ export interface ProjectDirectory {
   projectOfId(id: string): string | undefined;
   /** The node that has this IP address. */
   nodeAt(address: string): string | undefined;
+  /** Returns undefined if the VM, group or job with this ID, or the owner of that VM, no longer exists. */
+  privateValuesOf(id: string): PrivateValues | undefined;
 }
 
 export type CallRequest = UnaryRequest | StreamRequest;

@@ -21,7 +21,7 @@ import { type ApplyInput, MAXIMUM_OBJECTS, type Plan } from "#control/apply/plan
 import type { Accepted } from "#control/apply/run/apply-requests.ts";
 import type { ApplyPorts } from "#control/apply/run/journal.ts";
 import { applyNotFound, canBeUndone } from "#control/apply/run/plan-admission.ts";
-import { appliesIn, hasRoleIn, historyLimits, isVisible } from "#control/apply/run/plan-history.ts";
+import { appliesIn, historyLimits, isVisible } from "#control/apply/run/plan-history.ts";
 import type { Caller } from "#control/apply/steps.ts";
 import { findUnfinished } from "#control/apply/unfinished.ts";
 import type { StoredApply } from "#store/records/apply-record.ts";
@@ -47,7 +47,6 @@ import type { ServerPorts } from "../ports.ts";
 import { deleteImage } from "./image-handler.ts";
 import { readEvidence } from "./problems/read-evidence.ts";
 import { withNewestSecrets } from "#kinds/declared/secret/vm-secrets.ts";
-import { hideCommands } from "#control/apply/variables.ts";
 
 export const MAXIMUM_APPLY_BYTES = 16 * 2 ** 20;
 const DECLARATIONS_PER_MESSAGE = 100;
@@ -73,7 +72,7 @@ export function createApplyHandler(ports: ServerPorts): ServiceImpl<typeof Apply
       ...targets.flatMap(({ kind, name, project }) => (kind === "vm" ? (view.findVm(name, project) ?? []) : [])),
       ...prunedVmIds.flatMap((id) => view.vm(id) ?? []).filter(({ intent }) => isBeingDeleted(intent)),
     ].map((vm) => ({ ...vm, intent: withNewestSecrets(view, vm.intent) }));
-    const unsettledVms = await flatMapInTurns(vms.filter(isUnsettled), createTurns(clock, signal), toPlannedVm);
+    const unsettledVms = await flatMapInTurns(vms.filter(isUnsettled), createTurns(clock, signal), listedVmToMessage);
     const changes = steps.map(({ change }) => change);
     const notes = { problems: [...problems], waits: [...waits], warnings: [...warnings], restartReason };
     const missingCopies = findMissingCopies(view, targets, vms);
@@ -129,8 +128,7 @@ export function createApplyHandler(ports: ServerPorts): ServiceImpl<typeof Apply
           break;
         }
       }
-      const isOperator = hasRoleIn(principal, "operator", record.apply);
-      return { apply: applyOf(record), changes: isOperator ? changes : changes.map(withoutFields) };
+      return { apply: applyOf(record), changes };
     },
     async *export({ project, allProjects }, { values, signal }) {
       const principal = principalOf(values);
@@ -149,18 +147,6 @@ export function createApplyHandler(ports: ServerPorts): ServiceImpl<typeof Apply
 
 function applyOf(record: StoredApply): Apply {
   return { ...record.apply, canBeUndone: canBeUndone(record) };
-}
-
-function withoutFields(change: PlannedChange): PlannedChange {
-  return { ...change, fields: [], before: undefined, after: undefined };
-}
-
-/** Plans end up in the logs of pipelines, also as JSON. */
-function toPlannedVm(vm: Vm) {
-  const message = listedVmToMessage(vm);
-  const hide = (spec: typeof message.spec) => spec && hideCommands(spec, vm.intent.valueSources);
-  const pending = message.pending && { ...message.pending, spec: hide(message.pending.spec) };
-  return { ...message, spec: hide(message.spec), pending };
 }
 
 function isUnsettled(vm: Vm): boolean {

@@ -14,8 +14,8 @@ import { inOrder, markIfInFuture, type TimelineEntry } from "#control/explain/ti
 import { groupKind } from "#kinds/declared/group/group.ts";
 import { explainGroup, warningsOfGroup } from "#kinds/declared/group/group-texts.ts";
 import { serviceKind } from "#kinds/declared/network/service.ts";
-import type { Kind, KindMessage, ObjectOf } from "#kinds/kind.ts";
-import { findObject, withStatus } from "#kinds/plan-object.ts";
+import type { ObjectOf } from "#kinds/kind.ts";
+import { findObject } from "#kinds/plan-object.ts";
 import { NO_HISTORY } from "#model/group/serving-history.ts";
 import { withCommandsIn } from "#model/project.ts";
 import { findNode, findVm } from "#store/cache/find.ts";
@@ -28,6 +28,7 @@ import { principalOf } from "../call/call.ts";
 import type { ServerPorts } from "../ports.ts";
 import { readDrain } from "./read-drain.ts";
 import { indexServiceParts } from "./service-parts.ts";
+import { showTo } from "./shown-objects.ts";
 import { summarizeServices } from "./summarize-services.ts";
 
 /** A service may select thousands of VMs. Its timeline has the newest entries. */
@@ -54,26 +55,24 @@ export function createExplainHandler(ports: ServerPorts): ServiceImpl<typeof Exp
     };
   }
 
-  function find<T extends KindMessage>(kind: Kind<T>, target: { readonly name: string; readonly project: string }) {
-    return withStatus(cache.snapshot(), kind, findObject(cache.snapshot(), kind, target), clock.now());
-  }
-
   return {
-    explainGroup(request) {
-      const group = find(groupKind, request);
+    explainGroup(request, context) {
+      const group = showTo(context, ports).object(groupKind, findObject(cache.snapshot(), groupKind, request));
       const entries = [...changeEntry(group.metadata.created, "created it"), ...groupTimeline(group)];
       return withMembers(group, [explainGroup(group), ...warningsOfGroup(group)], entries);
     },
-    explainService(request) {
-      const service = find(serviceKind, request);
+    explainService(request, context) {
+      const show = showTo(context, ports);
+      const stored = findObject(cache.snapshot(), serviceKind, request);
+      const service = show.object(serviceKind, stored);
       const { summary, entries } = explainObject(serviceKind, service);
       const partsOf = indexServiceParts(cache.snapshot(), service.metadata.project, {
         nowMs: clock.now(),
         withEnded: true,
       });
-      const { groups, vms, problems } = partsOf(service);
+      const { groups, vms, problems } = partsOf(stored);
       const ofParts = [
-        ...groups.flatMap(groupTimeline),
+        ...groups.flatMap((group) => groupTimeline(show.message(groupKind.schema, group))),
         ...vms.flatMap(failoverEntries).map(present),
         ...problems.flatMap(problemTimeline),
       ].toSorted((one, other) => timeFromMessage(one.time) - timeFromMessage(other.time));

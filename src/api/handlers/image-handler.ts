@@ -1,6 +1,11 @@
 /** ImageService: stores bytes in this node's image store and manifests in the cluster's store. */
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
-import type { Image, ImageService, ImportImageRequest } from "#gen/api/blixard/v1/image_pb.ts";
+import {
+  type Image,
+  ImportImageHeaderSchema,
+  type ImageService,
+  type ImportImageRequest,
+} from "#gen/api/blixard/v1/image_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { splitFirst } from "#base/streams.ts";
 import { parseImportName } from "#image/image-header.ts";
@@ -17,6 +22,7 @@ import { lookUpImage } from "#store/cache/find.ts";
 import { readBack } from "#store/cache/read-back.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { findImageVersion } from "#model/image/image-versions.ts";
+import { withTrueValues } from "#wire/hidden-values.ts";
 import { imageToMessage } from "#wire/image-message.ts";
 import { principalOf } from "../call/call.ts";
 import type { ServerPorts } from "../ports.ts";
@@ -47,7 +53,7 @@ export function createImageHandler(ports: ServerPorts): ServiceImpl<typeof Image
         );
       }
       const { project } = first;
-      const header = first.message.value;
+      const header = withTrueValues(ImportImageHeaderSchema, first.message.value, "header");
       const operationId = parseOperationId(header.operationId, "header.operationId") ?? ports.newOperationId();
       const files = readFileInputs(cache.snapshot(), project, header.files);
       const announced = { ...header, project, operationId, files };

@@ -9,38 +9,57 @@ import { parseLabels } from "#model/names.ts";
 import { isProjectKind, type Kind, nameOf, type ObjectOf, pathOf, TRASH, type Verb } from "#kinds/kind.ts";
 import type { ObjectCalls, ObjectEvent, ObjectFilter } from "#kinds/object-calls.ts";
 import { objectNotFound } from "#kinds/object-errors.ts";
-import { findObject, projectOf, withStatus } from "#kinds/plan-object.ts";
-import { withoutSecrets } from "#kinds/spec.ts";
+import { findObject, type ObjectChanges, projectOf } from "#kinds/plan-object.ts";
 import { vmOf } from "#kinds/vm-settings.ts";
 import { checkVariableNames } from "#model/vm/variable-mistakes.ts";
+import { withTrueLabels, withTrueValues } from "#wire/hidden-values.ts";
 import { callerOf, principalOf } from "../call/call.ts";
 import type { ServerPorts } from "../ports.ts";
 import { parsePageRequest, readPage } from "./pages.ts";
+import { showTo } from "./shown-objects.ts";
 
 /** A status may depend on anything, so a watch computes all of them again, at most this often. */
 const STATUS_INTERVAL_MS = 250;
 
-export function createObjectHandler(kind: Kind, { objects, cache, clock }: ServerPorts): ServiceImpl<DescService> {
-  const present = (object: ObjectOf): ObjectOf =>
-    withoutSecrets(kind, withStatus(cache.snapshot(), kind, object, clock.now()));
+export function createObjectHandler(kind: Kind, ports: ServerPorts): ServiceImpl<DescService> {
+  const { objects, cache, clock } = ports;
+  const present = (object: ObjectOf, context: HandlerContext): ObjectOf => showTo(context, ports).object(kind, object);
 
-  function presentIfWarned({ metadata }: ObjectOf): readonly ObjectOf[] {
+  function presentIfWarned({ metadata }: ObjectOf, context: HandlerContext): readonly ObjectOf[] {
     // It may have been deleted in an earlier turn, together with what its status needs.
     const stored = cache.snapshot().object(kind, metadata.project, metadata.name);
-    const object = stored && present(stored);
+    const object = stored && present(stored, context);
     return object !== undefined && kind.warnings?.(object).length ? [object] : [];
+  }
+
+  function trueValuesOf(verb: ObjectVerb, request: ObjectChanges, context: HandlerContext) {
+    const readPresent = (part: (object: ObjectOf) => unknown) => () => {
+      const stored = verb === "update" ? findObject(cache.snapshot(), kind, request) : undefined;
+      return { stored: stored && part(stored), shown: stored && part(present(stored, context)) };
+    };
+    const [readSpec, readLabels] = [readPresent(({ spec }) => spec), readPresent(({ metadata }) => metadata.labels)];
+    return {
+      ...(request.spec && { spec: withTrueValues(kind.specSchema, request.spec, "spec", readSpec) }),
+      ...(request.labels && { labels: withTrueLabels(request.labels, readLabels) }),
+    };
   }
 
   const change =
     (verb: ObjectVerb): ObjectCalls<HandlerContext>["update"] =>
-    async (request, { values, signal }) => {
+    async (request, context) => {
+      const { values, signal } = context;
       checkVariableNames(vmOf(request.spec)?.environment, "spec.vm.environment");
-      const input = { ...request, caller: callerOf(values), principal: principalOf(values) };
+      const input = {
+        ...request,
+        ...trueValuesOf(verb, request, context),
+        caller: callerOf(values),
+        principal: principalOf(values),
+      };
       const object = await objects[verb](kind, input, signal);
       // A status may need what the object uses, which may be gone after a deletion or before a repeated request.
       const exists =
         cache.snapshot().objectById(kind, object.metadata.id)?.metadata.project === object.metadata.project;
-      return exists ? present(object) : object;
+      return exists ? present(object, context) : object;
     };
 
   /** `project`: undefined for all projects. */
@@ -70,7 +89,7 @@ export function createObjectHandler(kind: Kind, { objects, cache, clock }: Serve
       for (const id of everything || kind.status ? allIds() : (objectIds.get(kind.name) ?? [])) {
         const stored = cache.snapshot().objectById(kind, id);
         if (stored !== undefined && matches(stored)) {
-          const value = present(stored);
+          const value = present(stored, context);
           const earlier = sent.get(id);
           sent.set(id, value);
           if (earlier === undefined || !equals(kind.schema, earlier, value))
@@ -89,10 +108,10 @@ export function createObjectHandler(kind: Kind, { objects, cache, clock }: Serve
     create: change("create"),
     update: change("update"),
     delete: change("delete"),
-    async get(target, { values }) {
+    async get(target, context) {
       const object = findObject(cache.snapshot(), kind, target);
       // Only a project can be outside the request's project, in which the caller's role was checked.
-      if (maySee(principalOf(values), object.metadata.project)) return present(object);
+      if (maySee(principalOf(context.values), object.metadata.project)) return present(object, context);
       throw objectNotFound({ kind: kind.name, project: object.metadata.project, name: target.name });
     },
     async list({ pageSize = 0, pageToken = "", hasWarnings = false, ...filter }, context) {
@@ -102,8 +121,10 @@ export function createObjectHandler(kind: Kind, { objects, cache, clock }: Serve
       const all = stored.filter(matches);
       // Few objects have warnings, so one page may need the status of all of them.
       const wanted = hasWarnings
-        ? await flatMapInTurns(all.toArray(), createTurns(clock, context.signal), presentIfWarned)
-        : all.map(present);
+        ? await flatMapInTurns(all.toArray(), createTurns(clock, context.signal), (each) =>
+            presentIfWarned(each, context),
+          )
+        : all.map((each) => present(each, context));
       const page = readPage(wanted, request, {
         nameOf: (object) => pathOf(nameOf(kind, object)),
         bytesOf: (object) => toBinary(kind.schema, object).length,

@@ -25,7 +25,7 @@ import type { NodePorts, ServerPorts } from "../ports.ts";
 import { createLogLevelHandler } from "./log-level-handler.ts";
 import { createProjectAges } from "./trace/earlier-projects.ts";
 import { gatherList, gatherTrace, joinHalves } from "./trace/gather-traces.ts";
-import { visibleSpans, withoutCommands } from "./trace/visible-spans.ts";
+import { visibleSpans } from "./trace/visible-spans.ts";
 
 const TRACE_ID = /^(?!0{32})[0-9a-f]{32}$/;
 const MAXIMUM_SPANS = 256;
@@ -164,9 +164,7 @@ export function createTelemetryHandler(ports: ServerPorts): ServiceImpl<typeof T
       return {
         traceId,
         logTraceId: trace.pair?.application.traceId ?? traceId,
-        spans: spans
-          .map((span) => withoutCommands(span, principal))
-          .toSorted((left, right) => Number(left.startTimeUnixNano - right.startTimeUnixNano)),
+        spans: spans.toSorted((left, right) => Number(left.startTimeUnixNano - right.startTimeUnixNano)),
         droppedSpans: BigInt(trace.droppedSpans + Math.max(0, excess)),
         silentNodes,
       };

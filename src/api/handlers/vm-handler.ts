@@ -1,6 +1,6 @@
 /** VmService: passes requests to admission and reads from the cache. */
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
-import type { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { VmSchema, type VmService, type VmSpec, VmSpecSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { volumesOf } from "#disks/rules/vm-volumes.ts";
 import { summarizeBackups } from "#control/backup/explain-backups.ts";
 import { type ChangeKind, refuseWhileRestored } from "#control/vm/operation-legality.ts";
@@ -25,8 +25,10 @@ import { attachConsole } from "./attach-console.ts";
 import { followVmLog, readStoredLog } from "./log/follow-vm-log.ts";
 import { type Page, pageNameOf, type PageRequest, parsePageRequest, readPage, selectPage } from "./pages.ts";
 import { type Candidates, searchVms, summarizeVms } from "./search-vms.ts";
+import { showTo } from "./shown-objects.ts";
 import { candidatesOf, parseVmFilter, type VmFilter, vmsInOrder } from "./vm-filter.ts";
 import { watchVms } from "./watch-vms.ts";
+import { type Present, withTrueValues } from "#wire/hidden-values.ts";
 import { withNewestSecrets } from "#kinds/declared/secret/vm-secrets.ts";
 import { withCrashWarning } from "#model/vm/crash-loop.ts";
 
@@ -58,7 +60,8 @@ export function createVmHandler(ports: ServerPorts): ServiceImpl<typeof VmServic
     ...createVmReads(ports),
     ...createMachineCalls(ports),
     async createVm(request, context) {
-      const { name, spec, stopped, template } = request;
+      const { name, stopped, template } = request;
+      const spec = withTrueValues(VmSpecSchema, request.spec, "spec");
       checkVariableNames(spec?.environment, "spec.environment");
       const input = { name, spec: vmSpecInputFromMessage(spec), stopped, template, ...requestOf(request, context) };
       return reply(admission.createVm(input, context.signal));
@@ -78,7 +81,8 @@ export function createVmHandler(ports: ServerPorts): ServiceImpl<typeof VmServic
     updateVm(request, context) {
       const { vm, removedLabels, removedVolumes, removedSecrets, removedFiles, removedPrograms, replaceRootDisk } =
         request;
-      const spec = vmSpecInputFromMessage(request.spec);
+      const readPresent = () => readSettings(ports, request, context);
+      const spec = vmSpecInputFromMessage(withTrueValues(VmSpecSchema, request.spec, "spec", readPresent));
       checkVariableNames(spec.environment, "spec.environment");
       const expectedNetwork = networkInputFromMessage(request.expectedNetwork);
       const removed = { removedLabels, removedVolumes, removedSecrets, removedFiles, removedPrograms };
@@ -87,6 +91,13 @@ export function createVmHandler(ports: ServerPorts): ServiceImpl<typeof VmServic
     },
     deleteVm: change("delete"),
   };
+}
+
+/** An update changes the pending settings, if there are any. */
+function readSettings(ports: ServerPorts, { vm, project }: VmRequest, context: HandlerContext): Present<VmSpec> {
+  const stored = vmToMessage(findVm(ports.cache.snapshot(), vm, project));
+  const shown = showTo(context, ports).message(VmSchema, stored);
+  return { stored: stored.pending?.spec ?? stored.spec, shown: shown.pending?.spec ?? shown.spec };
 }
 
 function asShown({ cache, clock }: ServerPorts, vm: Vm): ShownVm {
@@ -137,8 +148,10 @@ function createVmReads(ports: ServerPorts) {
       const principal = principalOf(values);
       const page = readVms(parseVmFilter(request, principal, cache.snapshot()), parsePageRequest(request));
       const orphanCount = trash.countOrphans(principal);
+      // Hiding a whole page at the end of the call would take too long for one turn.
+      const show = showTo({ values }, ports);
       const vms = await flatMapInTurns(page.items, createTurns(clock, signal), (vm) =>
-        listedVmToMessage(asShown(ports, vm)),
+        show.message(VmSchema, listedVmToMessage(asShown(ports, vm))),
       );
       return { vms, nextPageToken: page.nextToken, orphanCount };
     },

@@ -24,7 +24,8 @@ import { type GivenVm, readGivenVm, templateOf, vmOf } from "#kinds/vm-settings.
 import { escapeReferences, type ValueSources } from "#model/applied.ts";
 import { lookUpImage } from "#store/cache/find.ts";
 import { declareObject } from "./plan-objects.ts";
-import { hideCommands, isPlain } from "./variables.ts";
+import { hideCommands } from "../secret/shown-texts.ts";
+import { isPlain } from "./variables.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
 
 /**
@@ -108,14 +109,8 @@ function exportImage(project: string, { name, source, guest }: ImageManifest): D
   }
   const chosen = differingFields(parseVmSpecValues({ image: guest.spec.image }), guest.spec);
   const fields = guest.fromImage ? ["image" as const, ...chosen.filter((field) => templateFields.includes(field))] : [];
-  return create(DeclarationSchema, {
-    name,
-    project,
-    content: {
-      case: "template",
-      value: { spec: specWith({ kind: "template", project, name }, pick(guest.spec, fields)).spec },
-    },
-  });
+  const { spec, hiddenTexts } = specWith({ kind: "template", project, name }, pick(guest.spec, fields));
+  return create(DeclarationSchema, { name, project, hiddenTexts, content: { case: "template", value: { spec } } });
 }
 
 function exportVm(vm: VmIntent, image: ImageManifest | undefined, reader: Principal): Declaration {

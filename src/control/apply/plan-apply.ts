@@ -12,6 +12,8 @@ import {
   ApplyProblemSchema,
   type Declaration,
 } from "#gen/api/blixard/v1/apply_pb.ts";
+import { ImageSourceSchema } from "#gen/api/blixard/v1/image_pb.ts";
+import { VmSpecSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { EarlierRecord } from "#gen/store/blixard/store/v1/apply_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import {
@@ -35,6 +37,7 @@ import { parseProjectName } from "#model/project.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { checkHolding } from "#store/cache/check-quota.ts";
 import type { Vm } from "#model/vm/vm.ts";
+import { withTrueValues } from "#wire/hidden-values.ts";
 import { recogniseOtherSets, recogniseSet } from "./apply-set.ts";
 import { type Dependencies, planAfter } from "./plan-after.ts";
 import { planImageOrTemplate } from "./plan-images.ts";
@@ -304,6 +307,8 @@ function describeSpared(doubtful: readonly ObjectName[], otherProjects: readonly
 function targetOf({ principal, project: given, earlier }: ApplyInput, declaration: Declaration, index: number): Target {
   const { content, name } = declaration;
   parseOrigin(declaration.file, "file");
+  if (content.case === "image") withTrueValues(ImageSourceSchema, content.value, "spec");
+  if (content.case === "vm" || content.case === "template") withTrueValues(VmSpecSchema, content.value.spec, "spec");
   const kind = content.case === "object" ? kindNamed(content.value.kind)?.name : content.case;
   if (kind === undefined) {
     const named = content.case === "object" ? describe(content.value.kind) : "it";

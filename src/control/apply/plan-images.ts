@@ -98,7 +98,7 @@ function findDifference(wanted: ImageSource, { source, digest }: ImageManifest):
   const field =
     files.find((name) => placeOf(wanted[name]) !== placeOf(source[name])) ??
     (["commandLine", "firmware", "guestAgent"] as const).find((name) => wanted[name] !== source[name]);
-  return field && [field, JSON.stringify(source[field])];
+  return field && [field, field === "commandLine" ? "other kernel arguments" : JSON.stringify(source[field])];
 }
 
 function planTemplate(planning: Planning, target: Target): Step | undefined {

@@ -17,6 +17,7 @@ import { checkPowers } from "../objects/object-admission.ts";
 import { networkKind, vmsIn } from "#kinds/declared/network/network.ts";
 import { claimOfVolume } from "#kinds/declared/vm-links.ts";
 import { requireRoomToGrow, userOf, volumeKind } from "#kinds/declared/volume.ts";
+import { withTrueLabels, withTrueValues } from "#wire/hidden-values.ts";
 import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
 import type { VmIntent, VmSpec } from "#model/vm/vm.ts";
 import { findReferences, hasOwnSecret, usesOfReferences, withReferences } from "#kinds/secret-references.ts";
@@ -123,6 +124,8 @@ export function planObject(
 ): Transition | undefined {
   const { view, planned, pools } = planning;
   const { kind, input: given } = inputOf(target);
+  withTrueValues(kind.specSchema, given.spec, "spec");
+  withTrueLabels(given.labels);
   const uses = usesOfInput(kind, given);
   planning.use(target, ...uses);
   const vm = vmOf(given.spec);

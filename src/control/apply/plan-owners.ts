@@ -30,7 +30,8 @@ import { vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts"
 import { findUsedImage } from "./plan-images.ts";
 import { type Amounts, growthBetween } from "./pools.ts";
 import type { Planning, Target, Transition } from "./steps.ts";
-import { changedVariables, hideCommands } from "./variables.ts";
+import { hideCommands } from "../secret/shown-texts.ts";
+import { changedVariables } from "./variables.ts";
 import { JobSchema } from "#gen/api/blixard/v1/job_pb.ts";
 import { runsAtCreation } from "#kinds/declared/job/job-texts.ts";
 import { differingFields } from "#model/vm/vm-update.ts";

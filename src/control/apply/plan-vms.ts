@@ -52,7 +52,8 @@ import {
   type Target,
   type Transition,
 } from "./steps.ts";
-import { changedVariables, hideCommands, sourcesOf } from "./variables.ts";
+import { hideCommands } from "../secret/shown-texts.ts";
+import { changedVariables, sourcesOf } from "./variables.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
 import { findWantedVolume, type GivesWay, withVolumes } from "#disks/volumes/volume-changes.ts";
 import { requireMountableSize, splitVolume } from "#model/vm/vm-disk.ts";

@@ -1,20 +1,20 @@
 /**
- * Plans and exports show a variable only if a file has had it without a reference. Every other one may be a secret. Pure.
+ * Plans and exports show a variable only if a file has had it without a reference, and it has no credential. Every other
+ * one may be a secret. Pure.
  *
  * An object remembers these variables by their digests, not by their names. So a value that comes in any other way, such
  * as an update, an undo or a restore, is hidden without further rules.
  *
- * A guess from names and values would hide most harmless variables, and still miss some passwords.
- *
- * Commands are the other way round: they are shown, except for the texts that a file has had with a reference.
+ * A guess from names and values is not enough, because it misses some passwords.
  */
-import { hash } from "node:crypto";
 import { create } from "@bufbuild/protobuf";
 import { ValueSourcesSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { describePrincipal, type Principal } from "#model/access/principal.ts";
 import { parseSecretReferences, type ValueSources } from "#model/applied.ts";
 import { keyOfPair } from "#model/names.ts";
-import { commandTextsOf, mapCommandTexts, type WithCommands } from "#model/vm/command-texts.ts";
+import { hasCredential } from "#model/secret/credentials.ts";
+import { commandTextsOf, type WithCommands } from "#model/vm/command-texts.ts";
+import { digestOf } from "../secret/shown-texts.ts";
 import type { Target } from "./steps.ts";
 
 interface Variables {
@@ -53,19 +53,8 @@ export function sourcesOf(
   });
 }
 
-/** @param replace gets the key of each hidden text */
-export function hideCommands<T extends WithCommands>(
-  settings: T,
-  sources: ValueSources | undefined,
-  replace: (key: string) => string = () => "(not shown)",
-): T {
-  const hidden = new Set(sources?.hiddenTexts);
-  if (hidden.size === 0) return settings;
-  return mapCommandTexts(settings, (text, key) => (hidden.has(digestOf(text)) ? replace(key) : text));
-}
-
 export function isPlain(variable: string, sources: ValueSources | undefined): boolean {
-  return sources?.plainVariables.includes(digestOf(variable)) === true;
+  return sources?.plainVariables.includes(digestOf(variable)) === true && !hasCredential(variable);
 }
 
 /** Returns the `VariableChange`s. */
@@ -81,8 +70,4 @@ export function changedVariables(before: Variables, after: Variables) {
 function show(variable: string | undefined, { sources }: Variables) {
   if (variable === undefined) return undefined;
   return isPlain(variable, sources) ? { text: variable.slice(variable.indexOf("=") + 1) } : { hidden: true };
-}
-
-function digestOf(variable: string): string {
-  return hash("sha256", variable, "base64url").slice(0, 12);
 }

@@ -28,6 +28,7 @@ export const shellCommand = {
   placeholder: "COMMAND",
   maximumLength: 1024,
   isScript: true,
+  isPrivate: true,
   expectation: "text without control characters, except line feeds and tabs",
 } as const;
 

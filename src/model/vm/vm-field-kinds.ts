@@ -239,12 +239,14 @@ interface TextOptions extends FieldWords {
   readonly pattern?: RegExp;
   /** The text may have line breaks and tabs. */
   readonly isScript?: boolean;
+  /** Errors do not quote the text, because it may contain a password. */
+  readonly isPrivate?: boolean;
   /** Description of a valid text, for the hint. */
   readonly expectation: string;
 }
 
 export function textField(options: TextOptions): TextField {
-  const { maximumLength, pattern, expectation, isScript = false } = options;
+  const { maximumLength, pattern, expectation, isScript = false, isPrivate = false } = options;
   return {
     ...options,
     kind: "text",
@@ -258,7 +260,7 @@ export function textField(options: TextOptions): TextField {
       if (fits && (pattern === undefined || pattern.test(value))) return value;
       throw invalid(
         path,
-        `${describe(value)} cannot be used`,
+        `${isPrivate ? "this text" : describe(value)} cannot be used`,
         `Use ${expectation}, at most ${maximumLength} characters.`,
       );
     },

@@ -137,6 +137,7 @@ export const vmFields = {
     change: "next-start",
     summary: "Text to append to the image's kernel command line",
     option: "cmdline",
+    isPrivate: true,
     maximumLength: 1024,
     expectation: "text on one line",
   }),

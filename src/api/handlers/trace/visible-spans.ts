@@ -38,16 +38,6 @@ export function visibleSpans(
   return spans.filter((span) => (isOfClient(span) ? commands.get(rootOf(span)) === true : shown.has(span)));
 }
 
-/** OpenTelemetry's names for a program and its arguments. */
-const COMMAND_ATTRIBUTE = /^process\.(?:command|executable)/;
-
-/** Only operators of the span's project see commands. */
-export function withoutCommands(span: Span, principal: Principal): Span {
-  if (hasRole(principal, "operator", textOf(span, "blixard.project.name"))) return span;
-  const shown = Object.entries(span.attributes).filter(([name]) => !COMMAND_ATTRIBUTE.test(name));
-  return { ...span, attributes: Object.fromEntries(shown) };
-}
-
 /** Clients can send spans that are each other's parents. */
 const MAXIMUM_DEPTH = 64;
 
