@@ -48,6 +48,13 @@ processors:
   # Do not add `batch`. Nodes batch already. It acknowledges data before the queue has room for it, so data can be lost.
   # It also merges points of several nodes into one request, which Prometheus refuses as a whole if one clock is wrong.
 
+  # Remote write drops sums and histograms that arrive as deltas, as some programs in guests send them. This adds them up,
+  # so all points of a series must pass the same Collector. A series that is silent for `max_stale` begins at 0 again, and
+  # those beyond `max_streams` are dropped. From 0.158 on, it is also called `delta_to_cumulative`.
+  deltatocumulative:
+    max_stale: 1h
+    max_streams: 100000
+
   # The next two processors give series the same labels as on a node's own metrics page. This one adds the identity to
   # target_info, where exporters omit it, and clears the scope's name and version. Recent exporters would otherwise add
   # `otel_scope_name`, `otel_scope_version` and `otel_scope_schema_url` to every series. Programs in guests keep their
@@ -139,7 +146,7 @@ service:
       exporters: [otlp_grpc/jaeger]
     metrics:
       receivers: [otlp]
-      processors: [memory_limiter, transform/names, groupbyattrs]
+      processors: [memory_limiter, deltatocumulative, transform/names, groupbyattrs]
       exporters: [prometheus, prometheus_remote_write]
     metrics/scraped:
       receivers: [prometheus]

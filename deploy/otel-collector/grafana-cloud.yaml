@@ -24,6 +24,10 @@ processors:
     check_interval: 1s
     limit_mib: 512
     spike_limit_mib: 128
+  # Its store of metrics expects totals, as Prometheus does; see collector.yaml.
+  deltatocumulative:
+    max_stale: 1h
+    max_streams: 100000
 
 exporters:
   # The gateway accepts only HTTP at /otlp, not gRPC. It sets job to <service.namespace>/<service.name> and instance to
@@ -46,7 +50,7 @@ service:
       exporters: [otlp_http/grafana_cloud]
     metrics:
       receivers: [otlp]
-      processors: [memory_limiter]
+      processors: [memory_limiter, deltatocumulative]
       exporters: [otlp_http/grafana_cloud]
     logs:
       receivers: [otlp]

@@ -22,6 +22,10 @@ processors:
     check_interval: 1s
     limit_mib: 512
     spike_limit_mib: 128
+  # Remote write drops deltas; see collector.yaml.
+  deltatocumulative:
+    max_stale: 1h
+    max_streams: 100000
   # Sets the same labels as a node's metrics page; see collector.yaml.
   transform/names:
     metric_statements:
@@ -68,7 +72,7 @@ service:
       exporters: [otlp_grpc/tempo]
     metrics:
       receivers: [otlp]
-      processors: [memory_limiter, transform/names, groupbyattrs]
+      processors: [memory_limiter, deltatocumulative, transform/names, groupbyattrs]
       exporters: [prometheus_remote_write]
     logs:
       receivers: [otlp]

@@ -17,6 +17,8 @@ const NOT_IN_MANIFEST = ["exporters datadog", "connectors datadog"];
 /** Only needed for senders that do not batch. */
 const NOT_IN_FILES = ["processors batch"];
 
+const TAKES_ONLY_TOTALS = ["prometheus_remote_write", "otlp_http/grafana_cloud"];
+
 /** Keys with secret values, in every component. */
 const SECRET_KEY = /^(authorization|.*(api[-_]?key|token|password|secret|credential).*|key)$/i;
 
@@ -133,6 +135,13 @@ describe("the Collector's configurations", () => {
         for (const [name, { processors }] of pipelines) {
           assert.equal(processors[0], "memory_limiter", name);
           assert.ok(!processors.some((id) => typeOf(id) === "batch"), name);
+        }
+      });
+
+      it("adds up deltas for a backend that takes only totals", () => {
+        for (const [name, { receivers, processors, exporters }] of pipelines) {
+          const needsTotals = name.startsWith("metrics") && exporters.some((id) => TAKES_ONLY_TOTALS.includes(id));
+          assert.equal(processors.includes("deltatocumulative"), needsTotals && receivers.includes("otlp"), name);
         }
       });
 

@@ -37,3 +37,28 @@ test("Prometheus has one series for each job, process, library and odd byte of a
   });
   assert.equal(series.length, requests.length, JSON.stringify(series));
 });
+
+test("Prometheus has the totals of a sum and a histogram that a guest sends as deltas", async () => {
+  await using stack = await Stack.start({ services: ["prometheus"], prometheus: "prometheus3" });
+  const firstMs = Date.now() - 10_000;
+  const resource = { attributes: [{ key: "service.name", value: { stringValue: "shop" } }] };
+  const totals = async () => {
+    const series = await Promise.all(["sold_total", "price_count"].map((name) => stack.prometheus.query(name)));
+    return series.flat().map(({ value }) => value);
+  };
+  for (const [index, total] of [3, 6].entries()) {
+    const [startTimeUnixNano, timeUnixNano] = [index, index + 1].map((second) => `${firstMs + second * 1000}000000`);
+    const delta = (point: object) => ({
+      aggregationTemporality: 1,
+      dataPoints: [{ startTimeUnixNano, timeUnixNano, ...point }],
+    });
+    const metrics = [
+      { name: "sold", sum: { ...delta({ asInt: 3 }), isMonotonic: true } },
+      { name: "price", histogram: delta({ count: 3, sum: 9, bucketCounts: [1, 2], explicitBounds: [2] }) },
+    ];
+    const body = JSON.stringify({ resourceMetrics: [{ resource, scopeMetrics: [{ metrics }] }] });
+    const headers = { "content-type": "application/json" };
+    assert.ok((await fetch("http://otel-collector:4318/v1/metrics", { method: "POST", headers, body })).ok);
+    await waitFor(`totals of ${total}`, async () => (await totals()).join() === `${total},${total}`);
+  }
+});

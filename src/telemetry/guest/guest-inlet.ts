@@ -79,7 +79,7 @@ const LEAST_ITEM_BYTES = 64;
 const BYTES_PER_CPU_MS = 26_000;
 const HOST_ATTRIBUTES = ["service.namespace", "service.instance.id", "host.id", "host.name"];
 const DELTA_WARNING =
-  "the VM sends metrics as deltas, which Prometheus drops; set OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE=cumulative in it";
+  "the VM sends metrics as deltas, which Prometheus drops unless a Collector adds them up; without one, set OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE=cumulative in it";
 
 const dropTexts: Readonly<Record<DropReason, string>> = {
   future: "their time is in the future",
