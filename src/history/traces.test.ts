@@ -136,6 +136,33 @@ describe("a trace", () => {
     assert.equal(spans.length + droppedSpans, 3041);
   });
 
+  test("that is too large keeps its root, and its failures with their ancestors", async (context) => {
+    const bench = openHistoryBench(context);
+    const [root, parent] = ["a".repeat(16), "b".repeat(16)];
+    const needed = [
+      { name: "error", parentSpanId: parent, hasError: true },
+      { name: "status", parentSpanId: root, attributes: { "http.response.status_code": "500" } },
+      { name: "parent", spanId: parent, parentSpanId: root },
+      { name: "root", spanId: root },
+    ];
+    const short = Array.from({ length: 2500 }, () => ({ name: "short", parentSpanId: root }));
+    bench.send(
+      web,
+      [...short, ...needed].map((span) => ({ ...span, traceId: TRACE })),
+    );
+    const { spans, droppedSpans } = await bench.history.traces.read(TRACE, { guests: undefined, withCopies: true });
+    const names = spans.map(({ span }) => span.name).filter((name) => name !== "short");
+    assert.deepEqual([names, spans.length, droppedSpans], [needed.map(({ name }) => name), answerLimits.spans, 504]);
+  });
+
+  test("of the edge is listed and found by the path of its request", async (context) => {
+    const bench = openHistoryBench(context);
+    const span = aGuestSpan({ startTimeMs: bench.clock.now() - 100, attributes: { "url.path": "/customers" } });
+    const bytes = tracesRequest([span], { "service.name": EDGE_SERVICE_NAME });
+    bench.history.spans.keepOfVm({ vm: web, request: { bytes, items: 1 } });
+    assert.equal((await bench.list({ text: "customers" }))[0]?.name, "GET /customers");
+  });
+
   test("has each copy once, however often it was collected, and only for those who ask", async (context) => {
     const bench = openHistoryBench(context);
     const { traces } = bench.history;

@@ -2,7 +2,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { create } from "@bufbuild/protobuf";
 import { SpanSchema } from "#gen/api/blixard/v1/telemetry_pb.ts";
-import { foldOtherVms, foldSpans } from "./fold-spans.ts";
+import { firstRows, foldOtherVms, foldSpans } from "./fold-spans.ts";
+import { orderSpans } from "./span-tree.ts";
+import { toWaterfallSpans } from "./trace-texts.ts";
 
 function call(name: string, system: string, durationMs: number, error = false) {
   return create(SpanSchema, {
@@ -42,4 +44,15 @@ test("the trace of one VM leaves out what an apply did for others", () => {
   assert.deepEqual(foldOtherVms(all, "web"), { spans: all, folded: "" });
   all.push(span("create db", "apply", "db"), span("boot db", "create db"));
   assert.deepEqual(foldOtherVms(all, "web"), { spans: own, folded: "3 spans of other VMs and objects" });
+});
+
+test("the first rows of a long trace include a later failure with its ancestors", () => {
+  const spans = [
+    ...["a", "b", "c", "d", "parent", "e"].map((name) => call(name, "postgresql", 1)),
+    { ...call("failed", "postgresql", 1, true), parentSpanId: "parent" },
+  ];
+  assert.deepEqual(
+    firstRows(orderSpans(toWaterfallSpans(spans, false)), 2).map(({ span }) => span.name),
+    ["a", "b", "parent", "failed"],
+  );
 });

@@ -1,5 +1,7 @@
 /** Leaves spans out of a trace that hide what the reader looks for. Pure. */
 import type { Span } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { withAncestors } from "#model/telemetry/choose-spans.ts";
+import type { TreeRow } from "./span-tree.ts";
 
 /** The store usually answers within a few ms. From here on, it may be the reason why something was slow. */
 const SLOW_NANO = 100_000_000n;
@@ -8,6 +10,21 @@ export interface FoldedSpans {
   readonly spans: readonly Span[];
   /** `4 short calls to the store`. Empty if none were left out. */
   readonly folded: string;
+}
+
+/** Some libraries give a server's span only the status of its answer. */
+export function hasFailed({ error, attributes }: Span): boolean {
+  return (
+    error || Number((attributes["http.response.status_code"] ?? attributes["http.status_code"])?.value.value) >= 500
+  );
+}
+
+/** Returns the first rows of a long trace, and up to as many of the later ones that show a failure and its ancestors. */
+export function firstRows(rows: readonly TreeRow[], count: number): readonly TreeRow[] {
+  const spans = rows.map(({ span }) => span);
+  const failed = spans.slice(count).filter(({ error }) => error);
+  const later = new Set(withAncestors(spans, failed).values().take(count));
+  return rows.filter(({ span }, index) => index < count || later.has(span));
 }
 
 /**
@@ -45,17 +62,17 @@ export function foldOtherVms(all: readonly Span[], vm: string): FoldedSpans {
   const namesVm = (span: Span): boolean => namesOf(span).length > 0;
   if (ownNames.size === 0 || all.filter(namesVm).every(isOwn)) return { spans: all, folded: "" };
   const byId = new Map(all.map((span) => [span.spanId, span]));
-  function withAncestors(span: Span): readonly Span[] {
+  function lineOf(span: Span): readonly Span[] {
     // A guest chooses the parents of its spans, so they can form a circle.
     const line = new Set([span]);
     for (const each of line) line.add(byId.get(each.parentSpanId) ?? each);
     return [...line];
   }
   const belongs = (span: Span): boolean => {
-    const nearest = withAncestors(span).find(namesVm);
+    const nearest = lineOf(span).find(namesVm);
     return nearest === undefined ? span.guest : isOwn(nearest);
   };
-  const kept = new Set(all.filter(belongs).flatMap(withAncestors));
+  const kept = withAncestors(all, all.filter(belongs));
   const count = all.length - kept.size;
   return {
     spans: all.filter((span) => kept.has(span)),

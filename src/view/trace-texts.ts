@@ -1,5 +1,6 @@
 /** A trace as people read it, in the terminal and in the browser. */
 import type { AttributeValue, GetTraceResponse, Span, SpanEvent } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { nameOfRequest } from "#model/telemetry/request-name.ts";
 import { waitReasons } from "#model/telemetry/vm-wait.ts";
 import { countText } from "./counts.ts";
 import type { Timed, WaterfallSpan } from "./span-tree.ts";
@@ -97,8 +98,10 @@ export function shortName(name: string): string {
   return name.replace(/^(?:[a-z][\w]*\.)+(?=[A-Z]\w*\/)/, "");
 }
 
-/** `vm.wait for the scheduler` */
-function nameOf({ name, attributes }: Span): string {
+/** `vm.wait for the scheduler`, or `GET /customers` */
+function nameOf(span: Span): string {
+  const { name, attributes } = span;
+  if (!span.guest && "blixard.edge.request.result" in attributes) return nameOfRequest(name, textOf(span, "url.path"));
   const given = attributes["blixard.vm.wait_reason"]?.value.value;
   const text = Object.entries(waitReasons).find(([reason]) => reason === given)?.[1];
   return text === undefined ? name : `${name} ${text}`;

@@ -260,7 +260,7 @@ export const inputLimits: readonly Table[] = [
       ],
       [
         "what one node returns of a trace",
-        figures`${answerLimits.spans} spans and ${size(answerLimits.bytes)} of its own, and as much of guests`,
+        figures`${answerLimits.spans} spans and ${size(answerLimits.bytes)} of its own, and as much of guests; failed spans and their ancestors come first`,
       ],
       [
         "a line, and a record",

@@ -11,6 +11,7 @@ import {
 } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { newest } from "#kinds/declared/backup/backup-records.ts";
+import { mostNeededFirst } from "#model/telemetry/choose-spans.ts";
 import { CLIENT_SERVICE_NAME } from "#model/telemetry/recorded-span.ts";
 import { invalid, parseObjectName } from "#model/names.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
@@ -19,6 +20,7 @@ import { spansFromRequest, traceSummaryMapping } from "#wire/span-message.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";
 import { type TraceQuery, traceSearchLimits } from "#model/telemetry/trace-search.ts";
 import { hasRole, ownProjects, type Principal, selectProjects } from "#model/access/principal.ts";
+import { hasFailed } from "#view/fold-spans.ts";
 import { mapModel } from "#wire/mapping.ts";
 import { callerOf, principalOf, requestOf } from "../call/call.ts";
 import type { NodePorts, ServerPorts } from "../ports.ts";
@@ -157,8 +159,9 @@ export function createTelemetryHandler(ports: ServerPorts): ServiceImpl<typeof T
       const ofNodes = trace.ofNodes.filter(isShown);
       const projectOfVm = (vmId: string) => cache.snapshot().intents.get(vmId)?.value.project;
       const ofGuests = joinHalves(trace).filter(isShown);
+      const fitting = new Set(mostNeededFirst(ofGuests, hasFailed).slice(0, MAXIMUM_GUEST_SPANS));
       // Spans of guests have no say in what else the caller sees.
-      const spans = [...visibleSpans(ofNodes, principal, projectOfVm), ...ofGuests.slice(0, MAXIMUM_GUEST_SPANS)];
+      const spans = [...visibleSpans(ofNodes, principal, projectOfVm), ...ofGuests.filter((span) => fitting.has(span))];
       if (spans.length === 0) throw unknownTrace(traceId, silentNodes);
       const excess = ofGuests.length - MAXIMUM_GUEST_SPANS;
       return {

@@ -57,6 +57,14 @@ test("a command sends at most 256 spans, including its own", () => {
   assert.equal(spans.at(-1)?.name, "blixard vm create");
 });
 
+test("a call that fails after those stays", () => {
+  const trace = new CommandTrace("apply", new FakeCliIo(), true);
+  for (let call = 0; call < 300; call++) trace.startCall("x.Y/Z", server, "grpc").end({ status: "OK" });
+  trace.startCall("x.Y/Last", server, "grpc").end({ status: "NOT_FOUND", errorMessage: "no" });
+  const spans = trace.finish(outcome);
+  assert.deepEqual([spans.length, spans.at(-2)?.name], [256, "x.Y/Last"]);
+});
+
 test("the trace shows the command's own start once, and how long it has fetched an image", () => {
   const io = new FakeCliIo();
   const trace = new CommandTrace("image import", io, true);

@@ -117,8 +117,14 @@ export class CommandTrace {
   }
 
   #keep(span: Omit<FinishedSpan, "parentSpanId" | "endTimeMs">): void {
-    if (this.#finished.length >= MAXIMUM_SPANS - 1) this.#droppedCount++;
-    else this.#finished.push({ ...span, parentSpanId: this.context.spanId, endTimeMs: this.#endAfter(span) });
+    if (this.#finished.length >= MAXIMUM_SPANS - 1) {
+      this.#droppedCount++;
+      const lastGood = this.#finished.findLastIndex(({ errorMessage }) => errorMessage === undefined);
+      // A call that has failed takes the place of one that has not.
+      if (span.errorMessage === undefined || lastGood < 0) return;
+      this.#finished.splice(lastGood, 1);
+    }
+    this.#finished.push({ ...span, parentSpanId: this.context.spanId, endTimeMs: this.#endAfter(span) });
   }
 
   /** The clock may have been set back since the start. */

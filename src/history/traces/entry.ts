@@ -4,6 +4,7 @@
  */
 import { LEAST_SLOW_MS } from "#model/group/request-counts.ts";
 import { CLIENT_SERVICE_NAME } from "#model/telemetry/recorded-span.ts";
+import { nameOfRequest } from "#model/telemetry/request-name.ts";
 import type { RequestHalf } from "#model/telemetry/request-halves.ts";
 import { joinParts, microsecondsOf, type TraceSummary } from "#model/telemetry/trace-search.ts";
 import { hasFailed, isCheckAmong, readServedRequest } from "#telemetry/guest/group/served-request.ts";
@@ -63,7 +64,7 @@ const subjectKeys = new Set([
   "blixard.vm.name",
   "blixard.group.name",
 ] as const);
-const edgeKeys = new Set(["blixard.route.name", "blixard.edge.request.result", "client.address"] as const);
+const edgeKeys = new Set(["blixard.route.name", "blixard.edge.request.result", "client.address", "url.path"] as const);
 
 /** Yields an entry for each span. @param onTooLarge is called for each span that is left out */
 export function* entriesOf(batch: SpanBatch, onTooLarge: () => void): Generator<Entry> {
@@ -88,11 +89,12 @@ export function* entriesOf(batch: SpanBatch, onTooLarge: () => void): Generator<
 }
 
 function headOf(span: WireReader, facts: SpanFacts, { vm, service, isGuest }: SpanOrigin, batch: SpanBatch): Head {
-  const { traceId, name } = facts;
+  const { traceId } = facts;
   // Clients can name any project in their spans.
   const named = vm || service === CLIENT_SERVICE_NAME ? {} : readTexts(span, spanFields.attributes, subjectKeys);
   const vmName = vm?.vmName ?? named["blixard.vm.name"] ?? "";
   const request = vm && facts.isServer ? readRequest(span, facts, service, batch) : undefined;
+  const name = nameOfRequest(facts.name, request?.path);
   const { startTimeMs, endTimeMs } = timesOf(facts, batch);
   return {
     traceId,
@@ -136,14 +138,21 @@ function readRequest(span: WireReader, facts: SpanFacts, service: string, { chec
     // The proxy records the client only if it samples the request.
     const isHalf = texts["client.address"] === undefined && result !== "unserved" && result !== "unreachable";
     const half = { isOfEdge: true, method, status: result === "failed" || result === "answered" ? status : "" };
-    return { route: texts["blixard.route.name"], isFailed: false, isCheck: false, half: isHalf ? half : undefined };
+    const { "blixard.route.name": route, "url.path": path } = texts;
+    return { route, path, isFailed: false, isCheck: false, half: isHalf ? half : undefined };
   }
   const isFailed = hasFailed(served) ?? facts.isFailed;
   const isCheck = isCheckAmong(served, checkPaths);
   // The edge makes a span without sampling only for a request that has failed or was slow.
   const isNotable = isFailed || facts.endTimeMs - facts.startTimeMs >= LEAST_SLOW_MS;
   const isHalf = facts.parentSpanId === "" && isNotable && !isCheck;
-  return { route: "", isFailed, isCheck, half: isHalf ? { isOfEdge: false, method, status } : undefined };
+  return {
+    route: "",
+    path: undefined,
+    isFailed,
+    isCheck,
+    half: isHalf ? { isOfEdge: false, method, status } : undefined,
+  };
 }
 
 /** Joins the entries that belong together. It changes the first one of each. */

@@ -1,11 +1,13 @@
 /** Reads the spans of one trace, within the size of an answer. They stay encoded. */
+import { type LinkedSpan, mostNeededFirst } from "#model/telemetry/choose-spans.ts";
 import type { RequestHalf } from "#model/telemetry/request-halves.ts";
 import type { TraceChoice } from "#model/telemetry/trace-history.ts";
 import { isInProjects } from "#model/telemetry/trace-search.ts";
+import { hasFailed, readServedRequest } from "#telemetry/guest/group/served-request.ts";
 import { type BlockReader, createBlockReader } from "./block-reader.ts";
 import type { BlockRow, DayFile } from "./day-file.ts";
 import { halfOf, type Head, type SpanOrigin } from "./entry.ts";
-import { readerAt, readSpanFacts } from "./span-facts.ts";
+import { readerAt, readSpanFacts, spanFields } from "./span-facts.ts";
 
 export interface EncodedTrace {
   readonly spans: readonly { readonly traceId: string; readonly origin: SpanOrigin; readonly bytes: Uint8Array }[];
@@ -21,10 +23,23 @@ export interface FoundHead {
   readonly index: number;
 }
 
+/** It has the place of a span instead of its bytes, which would keep their whole block in memory. */
+interface Candidate extends LinkedSpan {
+  readonly found: FoundHead;
+  readonly position: number;
+  readonly sizeBytes: number;
+  readonly isFailed: boolean;
+}
+
 /** Most gRPC clients refuse responses above 4 MiB. Nodes and applications each have this room. */
 export const answerLimits = { spans: 2_000, bytes: 1024 * 1024, linkedTraces: 32 } as const;
-/** Anybody can add to a trace without end, but that must not hide what others have added. */
-const BLOCKS_PER_HOLDER = 400;
+/**
+ * Anybody can add to a trace without end, but that must not hide what others have added. So only this many blocks of a holder
+ * are read from the trace's beginning, and as many from its end, where its root and its failure usually are.
+ */
+const BLOCKS_AT_EACH_END = 200;
+/** After so many spans, only entries with a failure or a root are examined, up to as many again. */
+const EXAMINED_SPANS = 50_000;
 
 /** Yields the heads of this trace, and of those that it has caused, for which `isWanted` holds. */
 export function* headsOf(
@@ -35,7 +50,8 @@ export function* headsOf(
 ): Generator<FoundHead> {
   const blocks = files.flatMap((file) => file.blocksOf(traceId).map((row) => ({ file, row })));
   for (const ofHolder of Map.groupBy(blocks, ({ row }) => row.holder).values()) {
-    for (const { file, row } of ofHolder.slice(0, BLOCKS_PER_HOLDER)) {
+    const ends = new Set([...ofHolder.slice(0, BLOCKS_AT_EACH_END), ...ofHolder.slice(-BLOCKS_AT_EACH_END)]);
+    for (const { file, row } of ends) {
       for (const [index, head] of reader.openHeads(file, row)(traceId))
         if (isWanted(head)) yield { file, row, head, index };
     }
@@ -59,7 +75,11 @@ export function readTrace(files: readonly DayFile[], traceId: string, choice: Tr
   const ofVms = [...Map.groupBy(ofApplications, ({ head }) => head.vmId).values()];
   // Those who have joined a trace get the room that the others have left.
   const ofNodes = own.filter(({ head }) => !head.isOfApplication);
-  const parts = [collect(reader, ofNodes, 1), ...ofVms.map((ofVm) => collect(reader, ofVm, 1 / ofVms.length))];
+  const wantedIds = new Set(choice.wantedSpanIds);
+  const parts = [
+    collect(reader, ofNodes, 1, wantedIds),
+    ...ofVms.map((ofVm) => collect(reader, ofVm, 1 / ofVms.length, wantedIds)),
+  ];
   return {
     spans: parts.flatMap(({ spans }) => spans),
     droppedSpans: parts.reduce((sum, part) => sum + part.droppedSpans, 0),
@@ -67,28 +87,56 @@ export function readTrace(files: readonly DayFile[], traceId: string, choice: Tr
   };
 }
 
-/** A span that the node has twice, such as one with its copy, is returned once. @param share of the answer */
-export function collect(reader: BlockReader, heads: readonly FoundHead[], share: number): Omit<EncodedTrace, "halves"> {
+/**
+ * Failed spans, wanted ones and their ancestors get the room first.
+ * @param share of the answer
+ */
+export function collect(
+  reader: BlockReader,
+  heads: readonly FoundHead[],
+  share: number,
+  wantedIds: ReadonlySet<string> = new Set(),
+): Omit<EncodedTrace, "halves"> {
+  const { candidates, unexamined } = examine(reader, heads);
   const room = { spans: answerLimits.spans * share, bytes: answerLimits.bytes * share };
-  const isFull = (): boolean => room.spans <= 0 || room.bytes <= 0;
-  const spans: EncodedTrace["spans"][number][] = [];
-  const seen = new Set<string>();
-  let droppedSpans = 0;
-  for (const { file, row, head, index } of heads) {
-    if (isFull()) {
-      if (!head.isCopy) droppedSpans += head.spans;
+  const chosen = new Set<Candidate>();
+  for (const span of mostNeededFirst(candidates, ({ isFailed, spanId }) => isFailed || wantedIds.has(spanId))) {
+    if (chosen.size >= room.spans || room.bytes <= 0) break;
+    chosen.add(span);
+    room.bytes -= span.sizeBytes;
+  }
+  const spans = candidates
+    .filter((span) => chosen.has(span))
+    .flatMap(({ found, position }) => {
+      const stored = spansOf(reader, found)[position];
+      // A part of the block would take the whole block with it to the other thread.
+      return stored ? { traceId: found.head.traceId, origin: stored.origin, bytes: new Uint8Array(stored.bytes) } : [];
+    });
+  return { spans, droppedSpans: candidates.length - chosen.size + unexamined };
+}
+
+function spansOf(reader: BlockReader, { file, row, index }: FoundHead) {
+  return reader.readEntries(file, row)[index]?.spans ?? [];
+}
+
+/** A span that the node has twice, such as one with its copy, is returned once. */
+function examine(reader: BlockReader, heads: readonly FoundHead[]) {
+  const candidates = new Map<string, Candidate>();
+  let [examined, unexamined] = [0, 0];
+  for (const found of heads) {
+    const { head } = found;
+    if (examined >= (head.isFailed || head.hasRoot === true ? 2 : 1) * EXAMINED_SPANS) {
+      if (!head.isCopy) unexamined += head.spans;
       continue;
     }
-    for (const { origin, bytes } of reader.readEntries(file, row)[index]?.spans ?? []) {
-      const key = head.traceId + readSpanFacts(readerAt(bytes)).spanId + origin.service;
-      if (seen.has(key)) continue;
-      seen.add(key);
-      if (isFull()) droppedSpans++;
-      // A part of the block would take the whole block with it to the other thread.
-      else spans.push({ traceId: head.traceId, origin, bytes: new Uint8Array(bytes) });
-      room.spans--;
-      room.bytes -= bytes.length;
+    examined += head.spans;
+    for (const [position, { origin, bytes }] of spansOf(reader, found).entries()) {
+      const at = readerAt(bytes);
+      const { spanId, parentSpanId, isServer, ...facts } = readSpanFacts(at);
+      const isFailed = facts.isFailed || (isServer && hasFailed(readServedRequest(at, spanFields.attributes)) === true);
+      const candidate = { spanId, parentSpanId, isFailed, found, position, sizeBytes: bytes.length };
+      candidates.getOrInsert(head.traceId + spanId + origin.service, candidate);
     }
   }
-  return { spans, droppedSpans };
+  return { candidates: [...candidates.values()], unexamined };
 }

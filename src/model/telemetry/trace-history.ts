@@ -24,6 +24,8 @@ export interface TraceChoice {
   /** A guest can choose the ID of any trace, so readers name the projects whose guests count. */
   readonly guests: TraceScope["projects"];
   readonly withCopies: boolean;
+  /** If the answer has no room for all spans, these stay. They are ancestors of failed spans that others have. */
+  readonly wantedSpanIds?: readonly string[];
 }
 
 export type RequestMoment = Pick<RequestHalf, "vmId" | "startTimeMs">;

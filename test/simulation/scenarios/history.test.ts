@@ -175,3 +175,27 @@ scenario("a project does not get the traces of a deleted one with its name", { n
   send("of the second");
   assert.deepEqual(await listed(), ["of the second"]);
 });
+
+scenario(
+  "a trace that is too large keeps a failed span and its ancestors, also those that other nodes have",
+  { ...RECORDING, nodes: 3 },
+  async (scene) => {
+    const [traceId, startTimeMs] = [newTraceId(), scene.cluster.clock.now() - 100];
+    const idOf = (depth: number): string => String(depth + 1).repeat(16);
+    for (const [depth, { daemon }] of scene.machines.entries()) {
+      const short = Array.from({ length: 2100 }, () => ({ name: "short", parentSpanId: ROOT_SPAN }));
+      const parentSpanId = depth === 0 ? ROOT_SPAN : idOf(depth - 1);
+      const own = { name: `step ${depth}`, spanId: idOf(depth), parentSpanId, hasError: depth === 2 };
+      const root = depth === 0 ? [{ name: "root", spanId: ROOT_SPAN }] : [];
+      const spans = [...short, own, ...root].map((span) => aGuestSpan({ ...span, traceId, startTimeMs }));
+      const vm = { ...aVm(`vm-${depth}`), project: "default" };
+      daemon?.spans.keepOfVm({ vm, request: { bytes: tracesRequest(spans), items: spans.length } });
+    }
+    const { spans, droppedSpans } = await read(scene, traceId);
+    const names = spans.map(({ name }) => name).filter((name) => name !== "short");
+    assert.deepEqual(
+      [names.toSorted(), spans.length, droppedSpans],
+      [["root", "step 0", "step 1", "step 2"], 4000, 2304n],
+    );
+  },
+);

@@ -6,6 +6,7 @@
 import type { CallOptions, Client } from "@connectrpc/connect";
 import type { MachineService, ReadTraceResponse } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { type Span, SpanKind } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { findMissingAncestors } from "#model/telemetry/choose-spans.ts";
 import { pairHalves, type RequestHalf, type RequestPair } from "#model/telemetry/request-halves.ts";
 import type { TraceChoice } from "#model/telemetry/trace-history.ts";
 import {
@@ -18,6 +19,7 @@ import {
   type TraceScope,
   type TraceSummary,
 } from "#model/telemetry/trace-search.ts";
+import { hasFailed } from "#view/fold-spans.ts";
 import { projectsToMessage, traceSummaryMapping } from "#wire/span-message.ts";
 import type { ServerPorts } from "../../ports.ts";
 import { askNodes, machineServiceOf } from "../ask-nodes.ts";
@@ -44,6 +46,9 @@ type Ask = (client: Client<typeof MachineService>, options: CallOptions, nodeId:
 type Rounds = ReturnType<typeof createRounds>;
 
 const MAXIMUM_MOMENTS = 400;
+/** The ancestors of a failed span are followed through so many further VMs or nodes whose parts are cut. */
+const ANCESTOR_ROUNDS = 8;
+const MAXIMUM_WANTED_SPANS = 1_000;
 
 /** @param nodeIds default: all that are alive */
 export async function gatherTrace(
@@ -53,12 +58,13 @@ export async function gatherTrace(
   signal: AbortSignal,
 ): Promise<GatheredTrace> {
   const rounds = createRounds(ports, signal, nodeIds);
-  async function read(id: string, projects: TraceScope["projects"]): Promise<ReadTraceResponse[]> {
-    const parts: ReadTraceResponse[] = [];
-    const request = { traceId: id, guests: projectsToMessage(projects), withCopies };
-    await rounds.ask(async (client, options) => void parts.push(await client.readTrace(request, options)));
-    return parts;
-  }
+  const read = (id: string, projects: TraceScope["projects"]): Promise<ReadTraceResponse[]> =>
+    readWithAncestors(async (wantedSpanIds) => {
+      const parts: ReadTraceResponse[] = [];
+      const request = { traceId: id, guests: projectsToMessage(projects), withCopies, wantedSpanIds };
+      await rounds.ask(async (client, options) => void parts.push(await client.readTrace(request, options)));
+      return parts;
+    });
 
   const own = await read(traceId, guests);
   const pairs = await findPairs(
@@ -78,6 +84,23 @@ export async function gatherTrace(
     exported: own.some(({ exported }) => exported),
     silentNodes: rounds.silentNodes,
   };
+}
+
+/** A node that cuts its part cannot know which of its spans have led to a failure elsewhere, so it is asked again. */
+async function readWithAncestors(
+  read: (wantedSpanIds: string[]) => Promise<ReadTraceResponse[]>,
+): Promise<ReadTraceResponse[]> {
+  let wanted = new Set<string>();
+  for (let round = 0; ; round++) {
+    const parts = await read([...wanted].slice(0, MAXIMUM_WANTED_SPANS));
+    if (round === ANCESTOR_ROUNDS || parts.every(({ droppedSpans }) => droppedSpans === 0)) return parts;
+    const missing = findMissingAncestors(
+      parts.flatMap(({ spans, guestSpans }) => [...spans, ...guestSpans]),
+      hasFailed,
+    );
+    if (missing.isSubsetOf(wanted)) return parts;
+    wanted = wanted.union(missing);
+  }
 }
 
 /** Makes the request of the application a child of the edge's span. */

@@ -26,9 +26,10 @@ export function queryToMessage({ projects, order, ...query }: TraceQuery) {
 /** Returns this node's part of a trace. */
 export async function readNodeTrace(
   { traces, nodeId }: MachinePorts,
-  { traceId, guests, withCopies }: ReadTraceRequest,
+  { traceId, guests, withCopies, wantedSpanIds }: ReadTraceRequest,
 ): Promise<MessageInitShape<typeof ReadTraceResponseSchema>> {
-  const { spans, halves, ...trace } = await traces.read(traceId, { guests: projectsFromMessage(guests), withCopies });
+  const choice = { guests: projectsFromMessage(guests), withCopies, wantedSpanIds };
+  const { spans, halves, ...trace } = await traces.read(traceId, choice);
   const ofNode = ({ span, copiedFrom = nodeId }: KeptSpan) => {
     const message = spanToMessage(span, trace.exported);
     return message.service === CLIENT_SERVICE_NAME ? message : { ...message, nodeId: copiedFrom };

@@ -2,7 +2,7 @@
 import { useMemo, useState } from "preact/hooks";
 import type { GetTraceResponse } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { countText } from "#view/counts.ts";
-import { foldSpans } from "#view/fold-spans.ts";
+import { firstRows, foldSpans } from "#view/fold-spans.ts";
 import { tracePath } from "#view/paths.ts";
 import { orderSpans, type TreeRow } from "#view/span-tree.ts";
 import { shortDuration } from "#view/time.ts";
@@ -50,6 +50,7 @@ export function Waterfall({ trace }: { readonly trace: GetTraceResponse }) {
   const [shownCount, setShownCount] = useState(() =>
     Math.max(SPANS_AT_ONCE, rows.findIndex(({ span }) => span.spanId === openId) + 1),
   );
+  const shownRows = useMemo(() => firstRows(rows, shownCount), [rows, shownCount]);
   const failures = trace.spans.filter(({ error }) => error).length;
   const open = sources.get(openId);
   return (
@@ -70,7 +71,7 @@ export function Waterfall({ trace }: { readonly trace: GetTraceResponse }) {
         <p class="muted">Steps on {trace.silentNodes.join(", ")} may be missing, because it does not respond.</p>
       )}
       {trace.droppedSpans === 0n ? null : (
-        <p class="muted">The nodes no longer have {countText(Number(trace.droppedSpans), "older step")}.</p>
+        <p class="muted">{countText(Number(trace.droppedSpans), "further step")} did not fit into the answer.</p>
       )}
       <div class="waterfall">
         <div class="scale" aria-hidden="true">
@@ -81,7 +82,7 @@ export function Waterfall({ trace }: { readonly trace: GetTraceResponse }) {
           </span>
         </div>
         <ol>
-          {rows.slice(0, shownCount).map((row, index) => {
+          {shownRows.map((row, index) => {
             const { spanId } = row.span;
             const isOpen = open !== undefined && openId === spanId;
             return (
@@ -102,9 +103,9 @@ export function Waterfall({ trace }: { readonly trace: GetTraceResponse }) {
           })}
         </ol>
       </div>
-      {rows.length <= shownCount ? null : (
+      {rows.length === shownRows.length ? null : (
         <button type="button" onClick={() => setShownCount(shownCount + SPANS_AT_ONCE)}>
-          Show more of {countText(rows.length - shownCount, "further step")}
+          Show more of {countText(rows.length - shownRows.length, "further step")}
         </button>
       )}
     </>
