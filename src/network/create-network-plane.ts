@@ -208,6 +208,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
       networkOf(vmId)?.probePort(vmId, { port, keepsTrying: false }, signal) ?? "silent",
     probeChallenges: (challenges, signal) => probeChallenges(options.httpAddress, challenges, signal),
     readTraffic: async (serviceId, historyMs) => edge?.readTraffic(serviceId, historyMs),
+    listRecentRequests: () => edge?.listRecentRequests() ?? [],
     readAddressDrains: async () => (await edge?.readAddressDrains()) ?? [],
     planDrain: (vmId) => planMemberDrain(state, vmId),
     async usesOf(vmId, homeId) {

@@ -16,7 +16,7 @@ import type {
   RouteRedirect,
   TunnelEndpoint,
 } from "#model/network/network.ts";
-import type { ServiceTraffic } from "#model/network/traffic.ts";
+import type { RecentRequests, ServiceTraffic } from "#model/network/traffic.ts";
 import type { GuestInterfaces } from "./guest-interface.ts";
 
 export interface NetworkPlane {
@@ -41,6 +41,8 @@ export interface NetworkPlane {
   probeChallenges(challenges: Challenges, signal: AbortSignal): Promise<string | undefined>;
   /** Returns what this node's proxy has counted. Undefined: it does not have the service. */
   readTraffic(serviceId: string, historyMs: number): Promise<ServiceTraffic | undefined>;
+  /** Leaves out the services to which this node's proxy has passed no requests lately. */
+  listRecentRequests(): readonly RecentRequests[];
   /** Undefined: the VM is not on this node, or no service gives it time for its requests. */
   planDrain(vmId: string): DrainPlan | undefined;
   /**

@@ -106,6 +106,7 @@ export function createSimulatedPlane(
       return hosts.every((host) => known.includes(host)) ? undefined : "it does not have the certificate yet";
     },
     readTraffic: async () => undefined,
+    listRecentRequests: () => [],
     planDrain: (vmId) => planMemberDrain(state, vmId),
     readAddressDrains: async () => [],
     async usesOf(vmId, homeId) {

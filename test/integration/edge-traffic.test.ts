@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { Agent, createServer } from "node:http";
-import { connect as connectHttp2, constants } from "node:http2";
+import { connect as connectHttp2, constants, createServer as createHttp2Server } from "node:http2";
 import { connect } from "node:net";
 import { buffer } from "node:stream/consumers";
 import { after, before, describe, test } from "node:test";
@@ -47,12 +47,12 @@ async function addService(name: string, route: Partial<NetworkRoute> = {}, netwo
 }
 
 /** Its VM answers with the status in the path, or misbehaves as the path says. */
-async function addFaultyService(name: string): Promise<void> {
-  const { address } = await addService(name, { targetPort: OTHER_PORT });
+async function addFaultyService(name: string, route: Partial<NetworkRoute> = {}): Promise<void> {
+  const { address } = await addService(name, { targetPort: OTHER_PORT, ...route });
   const server = createServer(({ url = "", socket }, response) => {
     if (url === "/crash") socket.destroy();
     else if (url === "/garbage") socket.end("hello\r\n\r\n");
-    else if (url === "/slow") setTimeout(() => response.end(), SLOW_REQUEST_MS + 10);
+    else if (url.startsWith("/slow")) setTimeout(() => response.end(), SLOW_REQUEST_MS + 10);
     else if (url === "/cut") response.writeHead(200, { "content-length": 9 }).write("half", () => socket.end());
     else response.writeHead(Number(url.slice(1))).end();
   });
@@ -135,17 +135,28 @@ describe("the signals of the edge", { skip }, () => {
     }
     bad.dropsRequests = true;
     for (let sent = 0; sent < 10; sent++) await get("http://panic.test/", { agent });
-    const others = { "abandoned panic-1": 1, "abandoned panic-2": 1, "answered panic-1": 5 };
-    await expectCounts(metrics.edgeRequests, "panic", { ...others, "broken panic-2": 5 });
+    const others = { "abandoned panic-1": 1, "abandoned panic-2": 1, "answered panic-1": 10 };
+    await expectCounts(metrics.edgeRequests, "panic", others);
+    await expectCounts(metrics.edgeRetries, "panic", { "panic-2": bad.requestCount - 1 });
     good.dropsRequests = true;
     const session = connectHttp2(`http://127.0.0.1:${HTTP_PORT}`);
     context.after(() => session.destroy());
-    for (let sent = 0; sent < 10; sent++) await succeeds(buffer(session.request({ ":authority": "panic.test" })));
-    await expectCounts(metrics.edgeRequests, "panic", { ...others, "broken panic-1": 5, "broken panic-2": 10 });
-    assert.partialDeepStrictEqual((await scene.traffic.readTraffic("panic", 0))?.recent, { broken: 15, retries: 0 });
+    // HAProxy cannot repeat these, because their bodies never end. It writes no record of them either.
+    for (let sent = 0; sent < 10; sent++) {
+      const stream = session.request({ ":authority": "panic.test" }, { endStream: false });
+      await new Promise((resolve) =>
+        stream
+          .on("error", () => {})
+          .on("close", resolve)
+          .on("end", resolve)
+          .resume(),
+      );
+    }
+    await expectCounts(metrics.edgeRequests, "panic", { ...others, "broken panic-1": 5, "broken panic-2": 5 });
+    assert.partialDeepStrictEqual((await scene.traffic.readTraffic("panic", 0))?.recent, { broken: 10 });
     for (let sent = 0; sent < 2; sent++)
       await buffer(session.request({ ":authority": "panic.test", ":method": "POST" }).end());
-    await expectCounts(metrics.edgeRequests, "panic", { ...others, "broken panic-1": 6, "broken panic-2": 11 });
+    await expectCounts(metrics.edgeRequests, "panic", { ...others, "broken panic-1": 6, "broken panic-2": 6 });
   });
 
   test("count a cancelled stream of HTTP/2 as abandoned", async (context) => {
@@ -218,13 +229,41 @@ describe("the signals of the edge", { skip }, () => {
       );
     }
     await expectCounts(metrics.httpServerRequestDuration, "calls", {
-      "POST http 200 calls-1": 30,
+      "POST http 200 OK calls-1": 30,
       "POST http 200 NOT_FOUND calls-1": 30,
       "POST http 200 INTERNAL INTERNAL calls-1": 30,
     });
     await addService("chat");
     (await openWebSocket("chat.test"))[Symbol.dispose]();
     await expectCounts(metrics.edgeRequests, "chat", { "answered chat-1": 1 });
+  });
+
+  test("count a call of gRPC as failed if its trailers say so, or if it has none", async (context) => {
+    const { address } = await addService("stream", { targetPort: OTHER_PORT });
+    const server = createHttp2Server(({ url }, response) => {
+      const [, status = "", bytes] = url.split("/");
+      response.writeHead(200, { "content-type": "application/grpc+proto" });
+      if (status !== "none") response.addTrailers({ "grpc-message": "why", "grpc-status": status });
+      response.end(Buffer.alloc(Number(bytes)));
+    });
+    await once(server.listen(OTHER_PORT, address), "listening");
+    const session = connectHttp2(`http://127.0.0.1:${HTTP_PORT}`);
+    context.after(() => [session.destroy(), server.close()]);
+    for (const status of ["0", "5", "14", "none"]) {
+      for (const bytes of [5, 300_000]) {
+        const call = { ":method": "POST", ":path": `/${status}/${bytes}`, "content-type": "application/grpc" };
+        assert.equal((await buffer(session.request({ ":authority": "stream.test", ...call }).end())).length, bytes);
+      }
+    }
+    await expectCounts(metrics.httpServerRequestDuration, "stream", {
+      "POST http 200 OK stream-1": 2,
+      "POST http 200 NOT_FOUND stream-1": 2,
+      "POST http 200 UNAVAILABLE UNAVAILABLE stream-1": 2,
+      "POST http 200 UNKNOWN UNKNOWN stream-1": 2,
+    });
+    await expectCounts(metrics.edgeRequests, "stream", { "answered stream-1": 4, "failed stream-1": 4 });
+    const { attributes } = await waitFor("a failed span", () => spansOf("stream").find(({ failure }) => failure));
+    assert.partialDeepStrictEqual(attributes, { "rpc.status_code": "UNAVAILABLE", "url.path": "/14/5" });
   });
 
   test("begin a trace for a sampled request, and never pass on that of a client", async () => {
@@ -249,11 +288,15 @@ describe("the signals of the edge", { skip }, () => {
     assert.deepEqual([long.attributes["url.path"].length, long.caller], [256, undefined]);
   });
 
-  test("make a span for a slow request that was not sampled", async () => {
-    await addFaultyService("slow");
-    await get("http://slow.test/slow");
-    const { failure, attributes } = await waitFor("the span", () => spansOf("slow")[0]);
-    assert.deepEqual([failure, attributes["blixard.route.name"]], [undefined, "slow"]);
+  test("give a slow or failed request that was not sampled a span with its own host and path, but not its query", async () => {
+    await addFaultyService("slow", { host: "*.slow.test", path: "/api", stripsPrefix: true });
+    for (const path of ["slow/customers?token=secret", "500"]) await get(`http://eu.slow.test/api/${path}`);
+    const failed = await waitFor("the spans", () => spansOf("slow").find(({ failure }) => failure !== undefined));
+    const seen = spansOf("slow").map(({ attributes }) => `${attributes["server.address"]}${attributes["url.path"]}`);
+    assert.deepEqual(seen, ["eu.slow.test/api/slow/customers", "eu.slow.test/api/500"]);
+    const recent = scene.traffic.listRecentRequests().find(({ serviceId }) => serviceId === "slow") ?? assert.fail();
+    const sums = [recent.requests, recent.failures].map((counts) => counts.reduce((sum, count) => sum + count));
+    assert.deepEqual([sums, recent.failedVmId, recent.failedTraceId], [[2, 1], "slow-1", failed.context.traceId]);
   });
 
   test("count what the proxy answers itself", async () => {

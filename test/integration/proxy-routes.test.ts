@@ -244,16 +244,6 @@ describe("the proxy, when VMs fail,", { skip: skipWithoutRoot() }, () => {
   before(async () => void (scene = await createProxyScene()));
   after(() => scene[Symbol.asyncDispose]());
 
-  test("repeats no request when a VM closes the connection without an answer", async () => {
-    const [bad, good] = await addPair("flaky");
-    bad.dropsRequests = true;
-    for (const method of ["GET", "POST"]) {
-      const answers = await times(4, () => get("http://flaky.test", { method }));
-      assert.deepEqual(new Set(answers), new Set(["502", good.name]));
-    }
-    assert.equal(bad.requestCount + good.requestCount, 8);
-  });
-
   test("skips VMs that are dead or silent until they are back, and says when there is none", async () => {
     const [dead, silent] = await addPair("weak", { hostPort: 9001 });
     await scene.addVm("weak-3", "weak");

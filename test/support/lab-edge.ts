@@ -55,6 +55,7 @@ export function startLabEdge(machinePath: string, settings: Settings): LabEdge {
   const notify = (method: string, ...args: readonly unknown[]): void => void notices.push(call(method, ...args));
   return {
     readTraffic: async () => undefined,
+    listRecentRequests: () => [],
     update: (change) => notify("update", change),
     attach: (namespace) => notify("attach", namespace),
     setRunning: (vmId, isRunning) => notify("setRunning", vmId, isRunning),

@@ -200,14 +200,14 @@ export const edgeRequestActive = {
   seriesLimit: 50000,
 } as const;
 
-/** Attempts to reach a VM that failed, after which the proxy tried it or another VM again. */
+/** Attempts that a VM did not accept, or ended without an answer, after which the proxy tried it or another VM again. */
 export const edgeRetries = {
   name: "blixard.edge.retries",
   prometheusName: "blixard_edge_retries_total",
   instrument: "counter",
   unit: "{attempt}",
   valueType: "int",
-  brief: "Attempts to reach a VM that failed, after which the proxy tried it or another VM again.",
+  brief: "Attempts that a VM did not accept, or ended without an answer, after which the proxy tried it or another VM again.",
   attributes: {
     "blixard.project.name": { type: "string", requirement: "required" },
     "blixard.service.name": { type: "string", requirement: "required" },

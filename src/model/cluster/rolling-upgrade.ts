@@ -17,7 +17,7 @@
 export const OLDEST_RELEASE = "0.2.0";
 
 /** This program announces it. A peer that announces none has level 0. */
-export const FEATURE_LEVEL = 4;
+export const FEATURE_LEVEL = 5;
 
 interface UpgradeFeature {
   readonly level: number;
@@ -51,6 +51,12 @@ export const upgradeFeatures = {
     since: "0.3.0",
     reason:
       "A guardian of 0.2.0 has no key, and a server of 0.2.0 passes none on. So the packets of such a guardian, or all packets beside such a server, are not signed. `signedWitnesses` and `isUnsigned` say which.",
+  },
+  requestAttempts: {
+    level: 5,
+    since: "0.3.0",
+    reason:
+      "A proxy of 0.2.0 keeps its connections after the upgrade, and its records lack the attempts of a request. So that field is optional.",
   },
 } as const satisfies Readonly<Record<string, UpgradeFeature>>;
 

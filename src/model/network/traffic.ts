@@ -38,6 +38,15 @@ export interface ServiceTraffic {
   readonly members: readonly MemberTraffic[];
 }
 
+/** The message of the same name describes it. */
+export interface RecentRequests {
+  readonly serviceId: string;
+  readonly requests: number[];
+  readonly failures: number[];
+  readonly failedTraceId: string;
+  readonly failedVmId: string;
+}
+
 export function buildTraffic(
   figureOf: (figure: TrafficFigure, index: number) => number,
   bucketOf: (index: number) => number,

@@ -36,7 +36,10 @@ import { keepUdpRelay } from "../udp/keep-relay.ts";
 import { planUdpPorts } from "../udp/plan-udp-ports.ts";
 import { createGateways, type GatewayRouter } from "./gateways.ts";
 
-export interface Edge extends Pick<NetworkPlane, "update" | "onChecks" | "readTraffic" | "readAddressDrains" | "stop"> {
+export interface Edge extends Pick<
+  NetworkPlane,
+  "update" | "onChecks" | "readTraffic" | "listRecentRequests" | "readAddressDrains" | "stop"
+> {
   /** The network's namespace is ready. Takes over the programs of an earlier daemon. Idempotent. */
   attach(router: GatewayRouter): void;
   /** Ends the programs, which would keep the namespace alive. Idempotent. @throws errors of the file system */
@@ -198,6 +201,7 @@ export function createEdge(options: EdgeOptions): Edge {
     usesOf: (networkId, vmAddress) => proxy.usesOf(networkId, vmAddress),
     onChecks: (listener) => void listeners.add(listener),
     readTraffic: traffic.readTraffic,
+    listRecentRequests: traffic.listRecentRequests,
     readAddressDrains: () => holder.readDrains(),
     async stop() {
       await gateways.release();

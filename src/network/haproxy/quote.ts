@@ -15,3 +15,15 @@ export function quote(text: string): string {
 export function section(title: string, lines: readonly string[]): string {
   return `${[title, ...lines].join("\n  ")}\n`;
 }
+
+/** @param condition one of the configuration's preprocessor, such as `version_before(2.8)` */
+export const onlyIf = (
+  condition: string,
+  lines: readonly string[],
+  otherwise: readonly string[] = [],
+): readonly string[] => [
+  `.if ${quote(condition)}`,
+  ...lines,
+  ...(otherwise.length === 0 ? [] : [".else", ...otherwise]),
+  ".endif",
+];

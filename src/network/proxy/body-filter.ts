@@ -2,11 +2,17 @@
  * A filter in Lua that corrects how HAProxy ends a request that has gone wrong. Pure.
  *
  * 1. When a VM closes the connection without an answer, HAProxy often does the same to the client, which then sends the request
- *    again. That is harmless only for GET and HEAD. For other methods, the filter answers 502.
+ *    again. So the filter answers 502: at once for a method that is not safe, and otherwise at the third attempt. That also
+ *    limits how many VMs one request can crash.
  * 2. When a VM breaks its answer off, older versions end the client's stream of HTTP/2 as if the answer were complete. No rule
  *    can reset a stream, but HAProxy does so when it is given an answer that it cannot encode. So the filter appends one.
  * 3. While HAProxy 2.6 waits for the rest of a request, the VM's timeout runs. So such a request gets a longer one, and the
  *    filter keeps the time of each side until the answer begins.
+ * 4. A call of gRPC usually has its status in its trailers, which no rule can read. The filter finds them with the fetches
+ *    `internal.htx_blk.*`. HAProxy's manual does not promise to keep those, so without them the call has no status.
+ *
+ * The filter cannot correct the reverse of 2: older versions also end a broken upload to a VM with HTTP/2 as if it were
+ * complete. Lua can append nothing to a request that HAProxy could not encode, and it is not called before the stream ends.
  *
  * Each call of Lua costs about a tenth of a request. So the filter has no callbacks until a rule finds a request at risk.
  *
@@ -14,9 +20,11 @@
  * not in its backports, and shipping our own would give up Debian's security fixes. The parts for older versions can go
  * when no supported host has one before 2.8.15 or 3.0.9.
  */
+import { grpcStatusNames } from "#model/telemetry/grpc-status.ts";
 import { BUFFER_BYTES } from "../haproxy/header-limits.ts";
-import { quote } from "../haproxy/quote.ts";
-import { CUT_OFF_STATUS_OFFSET } from "./request-record.ts";
+import { onlyIf } from "../haproxy/quote.ts";
+import { ATTEMPTS, EARLIER_STATUS, IS_SAFE } from "./plan-repeats.ts";
+import { CUT_OFF_STATUS_OFFSET, GRPC_STATUS } from "./request-record.ts";
 import { luaRouteField, routeField } from "./route-value.ts";
 
 export const BODY_FILTER_NAME = "body-filter.lua";
@@ -30,6 +38,10 @@ const UPLOADING = "txn.uploading";
 const NEVER = "24d";
 /** HAProxy's timers and the clock of Lua are rounded differently. */
 const CLOCK_ERROR_MS = 10;
+/** Clients of gRPC fail a call that ends without a valid status. */
+const GRPC_UNKNOWN = grpcStatusNames.indexOf("UNKNOWN");
+/** Each part of a message takes at least 8 bytes of its buffer. */
+const MAXIMUM_BLOCKS = BUFFER_BYTES / 8;
 
 export interface BodyFilterSettings {
   /** How long a client may send or read nothing. */
@@ -65,9 +77,31 @@ local function now_ms()
   return now.sec * 1000 + now.usec // 1000
 end
 
+local function add_attempt(txn)
+  txn:set_var("${ATTEMPTS}", txn.f:srv_name() .. "+" .. txn:get_var("${ATTEMPTS}"))
+end
+
+local function read_grpc_status(fetches)
+  if fetches:internal_htx_blk_type("tail") ~= "HTX_BLK_EOT" then return nil end
+  for block = 0, ${MAXIMUM_BLOCKS} do
+    local at = tostring(block)
+    local kind = fetches:internal_htx_blk_type(at)
+    if kind == "HTX_BLK_EOT" then return nil end
+    if kind == "HTX_BLK_TLR" and fetches:internal_htx_blk_hdrname(at) == "grpc-status" then
+      return tonumber(fetches:internal_htx_blk_hdrval(at):match("^%d%d?$"))
+    end
+  end
+end
+
 -- This runs before HAProxy looks at the answer, and again for as long as it waits.
 function Filter:start_analyze(txn, channel)
-  if not channel:is_resp() or channel:input() > 0 then return filter.CONTINUE end
+  if not channel:is_resp() then return filter.CONTINUE end
+  if self.is_lost then answer(txn, 502) end
+  if self.is_repeated and not self.is_last then
+    self.is_last, self.progress_ms = true, now_ms()
+    add_attempt(txn)
+  end
+  if channel:input() > 0 then return filter.CONTINUE end
   if not channel:may_recv() then
     -- HAProxy also closes the connection at its own timeout.
     local has_timed_out = not self.keeps_time and now_ms() - self.progress_ms >= timeout_of(txn) - ${CLOCK_ERROR_MS}
@@ -84,12 +118,14 @@ function Filter:start_analyze(txn, channel)
 end
 
 function Filter:http_payload(_, message)
+  if self.is_call then return end
   -- What is held back can be dropped, so even a slow client leaves room for the appended answer.
   if message:is_resp() then return math.max(0, ${BUFFER_BYTES / 2} - message:output()) end
   if message:input() > 0 then self.progress_ms = now_ms() end
 end
 
-function Filter:http_end(_, message)
+function Filter:http_end(txn, message)
+  if self.is_call and message:is_resp() then txn:set_var("${GRPC_STATUS}", read_grpc_status(txn.f) or ${GRPC_UNKNOWN}) end
   if message:is_resp() then self.open_status = nil
   elseif self.is_uploading then self.is_uploading, self.progress_ms = false, now_ms() end
   return filter.CONTINUE
@@ -108,6 +144,21 @@ core.register_action("watch_request", { "http-req" }, function()
   own_filter().progress_ms = now_ms()
 end)
 
+-- The second attempt has passed start_analyze already, so the filter sees the third.
+core.register_action("watch_repeat", { "tcp-res" }, function(txn)
+  local self = own_filter()
+  if self.is_repeated then return end
+  self.is_repeated, self.is_lost = true, tonumber(txn:get_var("${EARLIER_STATUS}") or -1) >= 0
+  if not self.is_lost then add_attempt(txn) end
+end)
+
+core.register_action("watch_call", { "http-res" }, function(txn)
+  if not txn.f.internal_htx_blk_hdrval then return end
+  local self = own_filter()
+  self.is_call = true
+  filter.register_data_filter(self, txn.res)
+end)
+
 core.register_action("watch_upload", { "http-req" }, function(txn)
   if txn.f:req_body_len() == txn.f:req_hdr_val("content-length") then return end
   local self = own_filter()
@@ -123,13 +174,6 @@ core.register_action("watch_answer", { "http-res" }, function(txn)
 end)
 `;
 }
-
-const onlyIf = (condition: string, lines: readonly string[], otherwise: readonly string[] = []): readonly string[] => [
-  `.if ${quote(condition)}`,
-  ...lines,
-  ...(otherwise.length === 0 ? [] : [".else", ...otherwise]),
-  ".endif",
-];
 
 /** This belongs in the section `global`. */
 export const BODY_FILTER_LOADING = `lua-load-per-thread ${BODY_FILTER_NAME}`;
@@ -151,16 +195,25 @@ export function planBodyFilter(): readonly string[] {
     "{ fc_http_major 2 } !{ res.hdr(content-length) -m found } !{ res.hdr(content-type) -m beg application/grpc }";
   return [
     "filter lua.body",
-    "http-request lua.watch_request unless METH_GET",
+    `http-request lua.watch_request unless ${IS_SAFE}`,
     ...onlyIf(HIDES_CUT_ANSWERS, [`http-response lua.watch_answer if ${isAtRisk}`]),
     // Otherwise, the kernel would hold each part of a filtered body back for 200 ms.
     ...onlyIf(TIMES_UPLOADS, ["option http-no-delay"]),
   ];
 }
 
+/** Returns rules for a backend with HTTP/2. A call that ends before its first message has its status in its headers. */
+export function planGrpcStatus(): readonly string[] {
+  const isCall = "{ res.fhdr(content-type),field(1,+;) -m str application/grpc }";
+  return [
+    `http-response set-var(${GRPC_STATUS}) res.hdr_val(grpc-status)`,
+    `http-response lua.watch_call if ${isCall} !{ var(${GRPC_STATUS}) -m found }`,
+  ];
+}
+
 /** Returns rules for a backend, to follow the one that sets the route's timeout. @param isGrpc a condition on the request */
 export function planUploadTimeout(isGrpc: string, clientTimeoutMs: number): readonly string[] {
-  const mayUpload = `!METH_GET !${isGrpc}`;
+  const mayUpload = `!${IS_SAFE} !${isGrpc}`;
   return onlyIf(TIMES_UPLOADS, [
     // The proxy sends the status 100 itself. The filter would take that of the VM for the beginning of the answer.
     `http-request wait-for-body time ${clientTimeoutMs} at-least 1 if ${mayUpload} { req.hdr(expect) -m found }`,

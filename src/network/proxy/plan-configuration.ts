@@ -22,11 +22,13 @@ import {
   planBodyFilter,
   BODY_FILTER_LOADING,
   planBodyFilterScript,
+  planGrpcStatus,
   planListening,
   planUploadTimeout,
 } from "./body-filter.ts";
 import { planForwarding, planForwardingWithTrust } from "./plan-forwarding.ts";
-import { GRPC_STATUS_LINE, planRecording, planTracing, SAMPLE_RATE } from "./plan-telemetry.ts";
+import { planRepeats } from "./plan-repeats.ts";
+import { planRecording, planTracing, SAMPLE_RATE } from "./plan-telemetry.ts";
 import type { ProxyService } from "./proxy-goal.ts";
 import {
   type BackendName,
@@ -194,6 +196,9 @@ export function planHead(settings: ProcessSettings): string {
       "http-request set-var(txn.route) req.fhdr(blixard-route)",
       "http-request del-header blixard-route",
       "http-request set-var(txn.scheme) req.fhdr(x-forwarded-proto)",
+      `http-request set-var(txn.host) ${HOST}`,
+      "http-request set-var(txn.path) path",
+      `http-request set-var(txn.path) ${routeField("strippedPrefix")},concat(,txn.path) if ${STRIPS_PREFIX}`,
       ...planRecording(DESCRIPTORS.records, "%[var(txn.scheme,http)]", routeField("name")),
       ...planBodyFilter(),
       ...USE_ROUTE,
@@ -206,16 +211,16 @@ function planOwnAnswers({ https }: ProxySettings): readonly string[] {
   const isToken = `{ path -m reg ${quote(`^${CHALLENGE_PATH}[A-Za-z0-9_-]+$`)} }`;
   const answers = {
     no_route: [
-      `set-var(txn.host) ${HOST}`,
       // A browser uses one connection for all names of a certificate. After this answer, it opens another.
       `return ${answer(421, "This connection was opened for another host name.")} if { ssl_fc } !{ ssl_fc_sni,lower,strcmp(txn.host) eq 0 }`,
       `return ${answer(404, "No route has this host name and path.")}`,
     ],
     no_certificate: [`return ${answer(503, "This route needs HTTPS, but its certificate is not ready.")}`],
     redirect: [
-      `redirect code 308 location https://%[${HOST}]${port}%[pathq] unless { ${routeField("replacedPrefix")} -m beg / }`,
-      "set-var(txn.path) pathq",
-      `redirect code 308 location ${quote(`%[${routeField("url")}]%[${routeField("replacedPrefix")},concat(|,txn.path),regsub('${PREFIX_TWICE}','')]`)}`,
+      `redirect code 308 location https://%[var(txn.host)]${port}%[pathq] unless { ${routeField("replacedPrefix")} -m beg / }`,
+      // The record has `txn.path`, and must not get the query.
+      "set-var(txn.target) pathq",
+      `redirect code 308 location ${quote(`%[${routeField("url")}]%[${routeField("replacedPrefix")},concat(|,txn.target),regsub('${PREFIX_TWICE}','')]`)}`,
     ],
     challenge: [
       `return status 200 content-type text/plain lf-string %[path,field(4,/)].%[${routeField("name")}] if ${isToken}`,
@@ -269,9 +274,10 @@ export function planHttpFrontend(
     // To turn an address into text is slow, so it is done once for each connection.
     "tcp-request session set-var-fmt(sess.client) %[src]",
     ...planRecording(DESCRIPTORS.records, scheme, routeField("name")),
+    `http-request set-var(txn.host) ${HOST}`,
     "http-request set-var(txn.path) path",
-    `http-request set-var(txn.route) ${HOST},${key},map_beg(${ROUTES_MAP})`,
-    `http-request set-var(txn.route) "${HOST},${AS_WILDCARD},${key},map_beg(${ROUTES_MAP},${toOwnAnswer("no_route", "-")})" unless { var(txn.route) -m found }`,
+    `http-request set-var(txn.route) var(txn.host),${key},map_beg(${ROUTES_MAP})`,
+    `http-request set-var(txn.route) "var(txn.host),${AS_WILDCARD},${key},map_beg(${ROUTES_MAP},${toOwnAnswer("no_route", "-")})" unless { var(txn.route) -m found }`,
     ...(trustsBalancers ? planForwardingWithTrust : planForwarding)(scheme),
     `http-request set-header x-forwarded-prefix %[${routeField("strippedPrefix")}] if ${STRIPS_PREFIX}`,
     `http-request set-path ${quote(`%[${routeField("strippedPrefix")},concat(|,txn.path),regsub('${PREFIX_TWICE}/?',/)]`)} if ${STRIPS_PREFIX}`,
@@ -338,8 +344,9 @@ export function planBackend(
     ...planUploadTimeout(IS_GRPC, settings.clientTimeoutMs),
     ...(protocol === "http2" ? [NO_LONE_UPGRADE] : []),
     ...(hasStickyRoute ? planStickiness(id) : []),
+    ...planRepeats(),
     ...planTracing(project, routeField("sampling")),
-    ...(protocol === "http2" ? [GRPC_STATUS_LINE] : []),
+    ...(protocol === "http2" ? planGrpcStatus() : []),
   ]);
 }
 

@@ -47,5 +47,3 @@ export function planTracing(project: string, sampling: string): readonly string[
     "add-header traceparent %[var(txn.sample),field(1,|)]",
   ].map((rule) => `http-request ${rule}`);
 }
-
-export const GRPC_STATUS_LINE = "http-response set-var(txn.grpc_status) res.hdr_val(grpc-status)";

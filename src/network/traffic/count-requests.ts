@@ -3,14 +3,9 @@ import { type edgeRecordDrops, edgeRequests, edgeUnroutedRequests } from "#gen/t
 import { trafficFigures } from "#model/network/traffic.ts";
 import type { AttributesOf, Metrics } from "#telemetry/port.ts";
 import { parseBackendName, SUCCESSOR_BACKEND, vmIdOfServer } from "../proxy/proxy-names.ts";
-import {
-  forEachRecord,
-  parseKind,
-  parseSample,
-  type RequestKind,
-  SWITCHING_PROTOCOLS,
-} from "../proxy/request-record.ts";
+import { forEachRecord, parseKind, type RequestKind, SWITCHING_PROTOCOLS } from "../proxy/request-record.ts";
 import type { MemberRequests } from "./member-requests.ts";
+import { copyOf } from "./record-pipe.ts";
 import { type CountedService, ringsOf, type ServiceTallies } from "./service-tallies.ts";
 import { columnOfDuration } from "./traffic-ring.ts";
 
@@ -24,7 +19,7 @@ export interface RequestCounterOptions {
 }
 
 /** Counts one request of its kind. */
-type Count = (endTimeMs: number, durationMs: number, sample: string) => void;
+type Count = (endTimeMs: number, durationMs: number, details: string) => void;
 
 const MAXIMUM_KINDS = 4096;
 const unroutedReasons = edgeUnroutedRequests.attributes["blixard.edge.unrouted.reason"].values;
@@ -68,8 +63,10 @@ export function createRequestCounter({ metrics, tallies, members, onDropped }: R
     const column = trafficFigures.indexOf(kind.result);
     const showsSpeed = kind.server !== undefined && kind.status !== SWITCHING_PROTOCOLS;
     const offer = members.prepare(kind, source.tally, showsSpeed);
-    return (endTimeMs, durationMs, sample) => {
-      const span = offer(source, endTimeMs, durationMs, sample === "-" ? undefined : parseSample(copyOf(sample)));
+    const repeats = kind.earlierServers.flatMap((server) => prepareRepeat(kind, counted, server) ?? []);
+    return (endTimeMs, durationMs, details) => {
+      for (const count of repeats) count(endTimeMs, durationMs, details);
+      const span = offer(source, endTimeMs, durationMs, details);
       counter.add(1);
       histogram.record(durationMs / 1000, span);
       for (const ring of rings) {
@@ -79,14 +76,23 @@ export function createRequestCounter({ metrics, tallies, members, onDropped }: R
     };
   }
 
+  /** The client has not noticed this attempt, so it counts against its VM, but not among the requests of the service. */
+  function prepareRepeat(request: RequestKind, counted: CountedService, server: string): Count | undefined {
+    const tally = tallies.memberOf(counted, vmIdOfServer(server));
+    if (tally === undefined) return undefined;
+    const kind: RequestKind = { ...request, server, status: undefined, grpcStatus: undefined, result: "broken" };
+    const source = { kind, counted, tally, isRepeated: true };
+    return (endTimeMs, durationMs, details) => members.addUnanswered(source, 1, { endTimeMs, durationMs, details });
+  }
+
   function learn(slice: string): Count {
     if (known.size >= MAXIMUM_KINDS) known.clear();
     const text = copyOf(slice);
     return known.getOrInsert(text, prepare(parseKind(text)));
   }
 
-  function onRecord(kind: string, endTimeMs: number, durationMs: number, sample: string): void {
-    (known.get(kind) ?? learn(kind))(endTimeMs, durationMs, sample);
+  function onRecord(kind: string, endTimeMs: number, durationMs: number, details: string): void {
+    (known.get(kind) ?? learn(kind))(endTimeMs, durationMs, details);
   }
 
   return {
@@ -94,9 +100,4 @@ export function createRequestCounter({ metrics, tallies, members, onDropped }: R
     /** Call it when tallies have come or gone. */
     forgetKinds: () => known.clear(),
   };
-}
-
-/** A slice that is kept, as a key or in an exemplar, would keep all the lines in memory that it was read with. */
-function copyOf(slice: string): string {
-  return Buffer.from(slice, "latin1").toString("latin1");
 }

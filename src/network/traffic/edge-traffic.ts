@@ -14,7 +14,7 @@ import type { Clock } from "#base/clock.ts";
 import { matchJson } from "#base/json.ts";
 import type { Repetition } from "#base/tasks.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
-import { durationBoundsMs, type ServiceTraffic, trafficFigures } from "#model/network/traffic.ts";
+import { durationBoundsMs, type RecentRequests, type ServiceTraffic, trafficFigures } from "#model/network/traffic.ts";
 import { replaceVolatileFile } from "#process/durable-file.ts";
 import type { FindToolOptions } from "#process/find-tool.ts";
 import { readOrEmptySync } from "#process/read-file.ts";
@@ -26,13 +26,14 @@ import { createMemberRequests } from "./member-requests.ts";
 import { type CountingProcess, createProcessCounters, readingsSchema } from "./process-counters.ts";
 import { openLargePipe, readPipe } from "./record-pipe.ts";
 import { createRequestSpans } from "./request-spans.ts";
-import { createServiceTallies, type TalliesOptions, trafficOf } from "./service-tallies.ts";
+import { createServiceTallies, recentRequestsOf, type TalliesOptions, trafficOf } from "./service-tallies.ts";
 import { savedTallySchema } from "./tally.ts";
 
 export interface EdgeTraffic {
   /** Nothing is read before the first goal, because records have only the IDs of services and VMs. */
   readonly ofProxy: Required<Pick<ProxyOptions, "openRecords" | "onGoal" | "beforeEnd">>;
   readonly readTraffic: (serviceId: string, historyMs: number) => Promise<ServiceTraffic | undefined>;
+  readonly listRecentRequests: () => readonly RecentRequests[];
   /** Leaves the counts to the next daemon. */
   stop(): Promise<void>;
 }
@@ -121,6 +122,8 @@ export function createEdgeTraffic(options: EdgeTrafficOptions): EdgeTraffic {
       const counted = tallies.services.get(serviceId);
       return counted && trafficOf(counted, historyMs, clock.now());
     },
+    listRecentRequests: () =>
+      [...tallies.services.values()].flatMap((each) => recentRequestsOf(each, clock.now()) ?? []),
     async stop() {
       await loop.stop();
       await reader?.stop();

@@ -24,7 +24,14 @@ import type { MemberRequests } from "./member-requests.ts";
 import { ringsOf, type ServiceTallies } from "./service-tallies.ts";
 import type { KeptCounter, LevelMetric, Tally } from "./tally.ts";
 import { spread } from "./traffic-chart.ts";
-import { blameServers, type Changes, countUnrecorded, countWaiting, retriesOf } from "./unrecorded-requests.ts";
+import {
+  blameServers,
+  type Changes,
+  countUnrecorded,
+  countWaiting,
+  retriesOf,
+  withFailedConnections,
+} from "./unrecorded-requests.ts";
 
 export interface CountingProcess {
   /** No other process has it, not even later. */
@@ -129,7 +136,8 @@ export function createProcessCounters(options: ProcessCountersOptions) {
       const unrecorded = Math.max(countUnrecorded(total), earlier[`${name} BACKEND unrecorded`] ?? 0);
       const whole = changesOf({ ...total, unrecorded: String(unrecorded) });
       if (backend === undefined) continue;
-      countBackend(backend, whole, new Map(own.map((row) => [row, changesOf(row)])), levels, waitingOf);
+      const servers = new Map(own.map(withFailedConnections).map((row) => [row, changesOf(row)]));
+      countBackend(backend, whole, servers, levels, waitingOf);
     }
     readings.set(id, totals);
   }

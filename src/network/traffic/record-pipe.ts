@@ -105,3 +105,8 @@ export async function openLargePipe(path: string, tools: FindToolOptions): Promi
     throw error;
   }
 }
+
+/** A slice that is kept, as a key or in an exemplar, would keep all the lines in memory that it was read with. */
+export function copyOf(slice: string): string {
+  return Buffer.from(slice, "latin1").toString("latin1");
+}

@@ -8,7 +8,14 @@ import type { RequestResult } from "#model/network/traffic.ts";
 import { SLOW_REQUEST_MS } from "#model/telemetry/trace-search.ts";
 import { ownerAttributes } from "#model/telemetry/vm-attributes.ts";
 import type { EdgeSpan, GuestTelemetry } from "#telemetry/guest-port.ts";
-import { errorTypeOf, type RequestKind, type RequestSample, SWITCHING_PROTOCOLS } from "../proxy/request-record.ts";
+import {
+  errorTypeOf,
+  isSampled,
+  parseDetails,
+  type RequestKind,
+  SWITCHING_PROTOCOLS,
+} from "../proxy/request-record.ts";
+import { copyOf } from "./record-pipe.ts";
 import type { CountedService } from "./service-tallies.ts";
 import type { Tally } from "./tally.ts";
 
@@ -17,6 +24,8 @@ export interface SpanSource {
   readonly counted: CountedService;
   /** That of the VM, or else that of the service. */
   readonly tally: Tally;
+  /** It is an attempt that another one has followed. */
+  readonly isRepeated?: boolean;
 }
 
 export interface RequestSpansOptions {
@@ -42,6 +51,7 @@ const failureTexts: Partial<Record<RequestResult, string>> = {
   broken: "the answer of the VM was cut off or not valid",
   unserved: "no VM of the service gets requests",
 };
+const REPEATED_TEXT = "the VM closed the connection without an answer, so the proxy repeated the request";
 
 export function createRequestSpans({ nodeId, clock, tasks, recordSpans, onDropped }: RequestSpansOptions) {
   const allowances = {
@@ -72,15 +82,17 @@ export function createRequestSpans({ nodeId, clock, tasks, recordSpans, onDroppe
     source: SpanSource,
     endTimeMs: number,
     durationMs: number,
-    sample: RequestSample | undefined,
+    details: string,
     isExample = false,
   ): TraceContext | undefined {
-    if (sample === undefined && !isExample && !admitsWithoutSample(source, durationMs)) return undefined;
-    const { kind, counted, tally } = source;
+    if (!isSampled(details) && !isExample && !admitsWithoutSample(source, durationMs)) return undefined;
+    const { kind, counted, tally, isRepeated = false } = source;
+    const { sample, host, path } = parseDetails(copyOf(details));
     const route = counted.service.routes.find(({ name }) => name === kind.routeName);
-    const context = sample?.context ?? {
-      traceId: randomBytes(16).toString("hex"),
-      spanId: randomBytes(8).toString("hex"),
+    const context = {
+      traceId: sample?.context.traceId ?? randomBytes(16).toString("hex"),
+      // All attempts have sent the same ID to their VMs. It belongs to the last one.
+      spanId: sample === undefined || isRepeated ? randomBytes(8).toString("hex") : sample.context.spanId,
       sampled: true,
     };
     const startTimeMs = sample?.startTimeMs ?? endTimeMs - durationMs;
@@ -89,7 +101,7 @@ export function createRequestSpans({ nodeId, clock, tasks, recordSpans, onDroppe
       name: `${kind.method === "_OTHER" ? "HTTP" : kind.method} ${route?.path ?? ""}`.trim(),
       startTimeMs,
       endTimeMs: Math.max(startTimeMs, endTimeMs),
-      failure: failureTexts[kind.result],
+      failure: isRepeated ? REPEATED_TEXT : failureTexts[kind.result],
       caller: sample?.caller,
       isExample,
       attributes: {
@@ -99,8 +111,8 @@ export function createRequestSpans({ nodeId, clock, tasks, recordSpans, onDroppe
         "rpc.status_code": kind.grpcStatus,
         "error.type": errorTypeOf(kind),
         "url.scheme": kind.scheme,
-        "url.path": sample?.path ?? route?.path ?? "/",
-        "server.address": sample?.host ?? route?.host,
+        "url.path": path ?? "",
+        "server.address": host,
         "server.port": sample?.serverPort,
         "client.address": sample?.clientAddress,
         "network.protocol.version": sample?.version,

@@ -3,8 +3,10 @@ import { edgeRequests } from "#gen/telemetry/metrics.ts";
 import type { NetworkMember, NetworkRoute } from "#model/network/network.ts";
 import {
   countOf,
+  memberFailures,
   memberResults,
   RECENT_TRAFFIC_MS,
+  type RecentRequests,
   serviceResults,
   type ServiceTraffic,
   sumTraffic,
@@ -38,6 +40,8 @@ export interface CountedService {
   readonly http2Backends: Set<string>;
   /** A VM stays until it is deleted: the counts of one that has dropped out matter most. */
   readonly members: Map<string, Tally>;
+  /** The last request that one of its VMs has failed, and that has a span. */
+  lastFailure?: { readonly traceId: string; readonly vmId: string };
 }
 
 export interface TalliesOptions {
@@ -150,6 +154,28 @@ export function ringsOf(
   member: Tally | undefined,
 ): readonly Pick<TrafficRing, "add">[] {
   return [chart, tally.ring, ...(member === undefined ? [] : [member.ring])];
+}
+
+/** Adds up the VMs, because the service's own ring also has the failures of versions that are gone. */
+export function recentRequestsOf(
+  { service, members, lastFailure }: CountedService,
+  nowMs: number,
+): RecentRequests | undefined {
+  const timesMs = usageStepTimes(RECENT_TRAFFIC_MS, nowMs).toReversed();
+  const points = Map.groupBy(
+    members.values().flatMap(({ ring }) => ring.read(timesMs)),
+    ({ timeMs }) => timeMs,
+  );
+  if (points.size === 0) return undefined;
+  const steps = timesMs.map((timeMs) => sumTraffic(points.get(timeMs) ?? []));
+  return {
+    serviceId: service.id,
+    // A client that has left says nothing about the answer.
+    requests: steps.map((step) => countOf(step, ["answered", ...memberFailures])),
+    failures: steps.map((step) => countOf(step, memberFailures)),
+    failedTraceId: lastFailure?.traceId ?? "",
+    failedVmId: lastFailure?.vmId ?? "",
+  };
 }
 
 export async function trafficOf(

@@ -2,8 +2,8 @@
  * Finds the requests for which HAProxy writes no record. Pure.
  *
  * If a VM closes the connection without an answer, as after a panic, HAProxy 2.6.12 does the same to a client that uses
- * HTTP/2 or has used its connection before. It neither logs that nor counts an error. `body-filter.ts` corrects that for all
- * methods but GET and HEAD.
+ * HTTP/2 or has used its connection before. It neither logs that nor counts an error. `body-filter.ts` corrects that, but
+ * not for a safe request that HAProxy cannot repeat, such as one whose body has not arrived yet.
  */
 import type { StatisticsRow } from "../haproxy/runtime-socket.ts";
 
@@ -13,9 +13,20 @@ export type Changes = (column: string) => number;
 /** An attempt that was not repeated was answered, is still open, did not connect, or was given up by its client. */
 const EXPLANATIONS = ["req_tot", "scur", "econ", "cli_abrt"];
 
-/** A failed connection is in `wredis` if another server came next, and in `wretr` if the same one did. */
+/**
+ * An attempt is in `wredis` if another server came next, and in `wretr` if the same one did. If the server had accepted it,
+ * it is in `wretr` once more. `hanafail` has the failed connections, and so tells the two cases apart.
+ */
 export function retriesOf(server: Changes): number {
-  return server("wretr") + server("wredis");
+  const counted = server("wretr") + server("wredis");
+  const unconnected = Math.max(0, Math.min(counted, server("hanafail") - server("econ")));
+  return unconnected + Math.ceil((counted - unconnected) / 2);
+}
+
+/** Only a server with a check has `hanafail`. The others are used while VMs look dead or move, so mostly connections fail. */
+export function withFailedConnections(server: StatisticsRow): StatisticsRow {
+  const { hanafail, wretr, wredis, econ } = server;
+  return hanafail ? server : { ...server, hanafail: String(Number(wretr) + Number(wredis) + Number(econ)) };
 }
 
 /** Returns the total of a backend: its requests that have begun, are not open, and have not ended with a status. */

@@ -87,7 +87,7 @@ groups:
     type: metric
     metric_name: blixard.edge.retries
     stability: development
-    brief: Attempts to reach a VM that failed, after which the proxy tried it or another VM again.
+    brief: Attempts that a VM did not accept, or ended without an answer, after which the proxy tried it or another VM again.
     instrument: counter
     unit: "{attempt}"
     annotations:

@@ -62,8 +62,9 @@ groups:
     stability: stable
     brief: A request to a route, as the edge sees it. It goes where the telemetry of the project's guests goes.
     note: >
-      The span's name is the method and the route's path. A failed request that was not sampled has only the route's path
-      as `url.path`, and nothing about its client.
+      The span's name is the method and the route's path, and `url.path` has the first 256 bytes of the request's own, or is
+      empty if the proxy has no record of the request. A failed or slow request that was not sampled has nothing about its
+      client. An attempt that the proxy has repeated has a failed span of its own.
     annotations:
       blixard:
         span_name: http.server
