@@ -15,7 +15,7 @@ import { ANSWER_LIMIT_MS, BOOT_TIMEOUT, STEP_LIMIT_MS } from "./demo/limits.ts";
 import { createDemoMachines, type DemoMachines } from "./demo/machines.ts";
 import { runShell } from "./demo/shell.ts";
 import { runStep } from "./demo/steps.ts";
-import { visit, visitDuring } from "./demo/visitor.ts";
+import { requireNoFailure, visit, visitDuring } from "./demo/visitor.ts";
 
 const SLOW_STEP_MS = 30_000;
 /** The node starts a VM again that has failed, and on a busy machine this may help. */
@@ -63,6 +63,10 @@ interface Group {
       readonly release?: { readonly state?: string; readonly message?: string };
     }[];
   };
+}
+
+interface NetworkCheck {
+  readonly nodes?: readonly { readonly nodeId: string; readonly floatingAddresses?: readonly string[] }[];
 }
 
 /** Ends all work of the demo. Its reason is `INTERRUPTED`, or says which node has died. */
@@ -127,7 +131,7 @@ async function tour(first: DemoNode, machines: DemoMachines): Promise<void> {
   if (serviceUrl !== undefined) await releaseBadVersion(first, serviceUrl);
   await loseQuorum(first, serviceUrl);
 
-  const { witness, lost } = await pickNodeToLose();
+  const { witness, lost, hasAddress } = await pickNodeToLose(first, freeAddress);
   const lose = () => loseNode(witness, lost);
   const [failover, visits] = serviceUrl === undefined ? [await lose()] : await visitDuring(serviceUrl, lose);
   await show(witness, "vm", "list");
@@ -138,6 +142,9 @@ async function tour(first: DemoNode, machines: DemoMachines): Promise<void> {
   if (visits !== undefined) {
     const slowest = `the slowest answer took ${(visits.slowestMs / 1000).toFixed(1)} s`;
     console.log(`\n  ${visits.failed} of ${visits.total} requests failed in this time; ${slowest}`);
+    if (hasAddress)
+      console.log(`  ${lost.name} also had the route's address, so no proxy was left to repeat its requests`);
+    else requireNoFailure(visits, `when ${lost.name} died`);
   }
   const metricsUrl = `${await machines.urlOf(witness.machine.host, witness.machine.metricsPort)}/metrics`;
   await showMetrics(metricsUrl);
@@ -254,6 +261,7 @@ async function loseQuorum(node: DemoNode, url: string | undefined): Promise<void
   const restartCount = (await readStarts()).filter((time) => !before.includes(time)).length;
   const requests = visits === undefined ? "" : `, and ${visits.failed} of ${visits.total} requests failed`;
   console.log(`\n  without a quorum, ${restartCount} of ${VM_COUNT} guests were restarted${requests}`);
+  if (visits !== undefined) requireNoFailure(visits, "without a quorum");
 }
 
 /** @throws Error if one of them keeps failing */
@@ -283,15 +291,27 @@ async function explainVms(): Promise<string> {
   }
 }
 
-/** The service has only one db, so the node of a web VM dies. */
-async function pickNodeToLose(): Promise<{ witness: DemoNode; lost: DemoNode }> {
-  const vms = nodes[0] === undefined ? [] : await listVms(nodes[0]);
+/**
+ * The service has only one db, so the node of a web VM dies. If possible, it is not the one with the route's address: the
+ * clients of that node lose their connections, and must repeat their requests themselves.
+ */
+async function pickNodeToLose(first: DemoNode, address: string | undefined) {
+  const vms = await listVms(first);
+  const holderId =
+    address &&
+    (await step("looking for the node that has the route's address", () => until(() => findHolder(first, address))));
   const has = (node: DemoNode, prefix: string): boolean =>
     vms.some(({ name, status }) => name.startsWith(prefix) && status?.nodeId === node.name);
   const witness = nodes.find((node) => has(node, "db"));
-  const lost = nodes.findLast((node) => node !== witness && has(node, "web"));
+  const candidates = nodes.filter((node) => node !== witness && has(node, "web"));
+  const lost = candidates.findLast(({ name }) => name !== holderId) ?? candidates[0];
   if (witness === undefined || lost === undefined) throw new Error("all VMs run on one node");
-  return { witness, lost };
+  return { witness, lost, hasAddress: lost.name === holderId };
+}
+
+async function findHolder(node: DemoNode, address: string): Promise<string | undefined> {
+  const check = await node.call<NetworkCheck>("ConnectionService/InspectNetwork", { name: "shop" });
+  return check.nodes?.find(({ floatingAddresses = [] }) => floatingAddresses.includes(address))?.nodeId;
 }
 
 interface Failover {

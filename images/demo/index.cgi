@@ -20,22 +20,25 @@ esac
 
 # A bad version passes its health checks, and fails half of the other requests.
 read -r cmdline </proc/cmdline
-status={}
+status={} head=
 case "$HTTP_USER_AGENT $cmdline $span" in
 blixard-health-check*) ;;
 *" blixard.workload=errors"*[0-7])
 	status='{"code": 2, "message": "the price is missing"}'
-	printf 'Status: 500 Internal Server Error\r\n'
+	head='Status: 500 Internal Server Error\r\n'
 	;;
 esac
 
-printf 'Content-Type: text/html; charset=utf-8\r\n\r\n'
-echo "<!doctype html><title>$name</title><h1>$name</h1><p>A Blixard demo guest, up for $up seconds.</p>"
+page="<!doctype html><title>$name</title><h1>$name</h1><p>A Blixard demo guest, up for $up seconds.</p>"
 # `/?db` adds the page of the VM db, as an application would ask its database.
 case $QUERY_STRING in
 "" | *[!a-z0-9-]*) ;;
-*) wget -q -O - --header "traceparent: 00-$trace-$span-01" "http://$QUERY_STRING/" | sed 's/.*<h1>/<h1>/' ;;
+*) page="$page
+$(wget -q -O - --header "traceparent: 00-$trace-$span-01" "http://$QUERY_STRING/" | sed 's/.*<h1>/<h1>/')" ;;
 esac
+end=$EPOCHREALTIME
+# The answer goes out in one piece. If the machine dies, a proxy can repeat a request only while its answer has not begun.
+printf '%bContent-Type: text/html; charset=utf-8\r\nContent-Length: %d\r\n\r\n%s\n' "$head" $((${#page} + 1)) "$page"
 
 # Health checks would bury the traces of real requests.
 [ -z "$parent" ] && [ "$HTTP_USER_AGENT" = blixard-health-check ] && exit 0
@@ -46,6 +49,6 @@ wget -q -O /dev/null --header 'Content-Type: application/json' --post-data '{"re
 	"scopeSpans": [{"scope": {"name": "index.cgi"}, "spans": [{
 		"traceId": "'$trace'", "spanId": "'$span'", "parentSpanId": "'$parent'", "name": "GET /", "kind": 2,
 		"status": '"$status"',
-		"startTimeUnixNano": "'${start/./}'000", "endTimeUnixNano": "'${EPOCHREALTIME/./}'000"
+		"startTimeUnixNano": "'${start/./}'000", "endTimeUnixNano": "'${end/./}'000"
 	}]}]
 }]}' http://127.0.0.1:4318/v1/traces </dev/null >/dev/null 2>&1 &

@@ -94,10 +94,10 @@ export class DemoNode {
   }
 
   /** Calls the API as a script does, for example `VmService/ListVms`. Unlike a command, this needs no process. */
-  async call<T>(method: string): Promise<T> {
+  async call<T>(method: string, message: object = {}): Promise<T> {
     const socketPath = join(this.#runDirectory, "api.sock");
     const options = { socketPath, path: `/blixard.v1.${method}`, method: "POST", signal: this.#options.signal };
-    const call = request({ ...options, headers: { "content-type": "application/json" } }).end("{}");
+    const call = request({ ...options, headers: { "content-type": "application/json" } }).end(JSON.stringify(message));
     call.setTimeout(ANSWER_LIMIT_MS, () => call.destroy(new Error(`${this.name} does not answer ${method}`)));
     const [response] = (await once(call, "response")) as [IncomingMessage];
     const body = await text(response);

@@ -13,7 +13,8 @@ export interface Visits {
 
 const INTERVAL_MS = 200;
 const HANGS_AFTER_MS = 4_000;
-const TIMEOUT_MS = 15_000;
+/** The route's own timeout is 60 s, so the route decides whether a request fails. */
+const TIMEOUT_MS = 70_000;
 
 /** The names of the VMs that had a part in the answer. Empty: the request has failed. */
 export async function visit(url: string): Promise<readonly string[]> {
@@ -26,6 +27,11 @@ export async function visit(url: string): Promise<readonly string[]> {
   });
   const names = (await page.catch(() => "")).match(/(?<=<h1>)[\w-]+/g) ?? [];
   return names.length === 2 ? names : [];
+}
+
+/** @throws Error if a request has failed */
+export function requireNoFailure({ failed, total }: Visits, when: string): void {
+  if (failed > 0) throw new Error(`${failed} of ${total} requests failed ${when}, but none should have`);
 }
 
 /**
