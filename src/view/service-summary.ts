@@ -15,6 +15,12 @@ export function healthOfService({ servingCount, selectedCount, problem }: Servic
   return problem.severity === ProblemSeverity.FAILURE ? "has a problem" : "has a warning";
 }
 
+/** `has a problem: Requests to service web fail` */
+export function healthText(summary: ServiceSummary): string {
+  const health = healthOfService(summary);
+  return summary.problem === undefined ? health : `${health}: ${summary.problem.title}`;
+}
+
 export function worstFirst(services: readonly ServiceSummary[]): readonly ServiceSummary[] {
   const rankOf = (service: ServiceSummary): number => healths.indexOf(healthOfService(service));
   return services.toSorted(

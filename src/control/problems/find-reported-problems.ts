@@ -15,6 +15,7 @@ import { nodePath, objectPath, vmPath } from "#view/paths.ts";
 import { minuteText, timeFromMessage } from "#wire/common-codec.ts";
 import { listedVmToMessage } from "#wire/vm-message.ts";
 import { findNodeWarning } from "./find-cluster-problems.ts";
+import { findFailingRequests } from "./find-failing-requests.ts";
 import { capitalized, type Finding, grace, NAMED, sentences, type Survey, THE_CLUSTER } from "./finding.ts";
 import { OF_CLUSTER } from "./list-problems.ts";
 import { about } from "./object-findings.ts";
@@ -43,6 +44,7 @@ const reportedKinds: ReadonlySet<string> = new Set([
   "certificate_expiring",
   "telemetry_lost",
   "network_broken",
+  "requests_failing",
 ]);
 
 export function findReportedProblems(survey: Survey, { answers, measured }: NodeChecks): readonly Finding[] {
@@ -60,6 +62,10 @@ export function findReportedProblems(survey: Survey, { answers, measured }: Node
     ...current.flatMap((answer) => findFailingTasks(view, answer, silentIds)),
     ...findLostTelemetry(view, current),
     ...findBrokenNetworks(view, current),
+    ...findFailingRequests(
+      survey,
+      current.map(([, check]) => check),
+    ),
   ];
 }
 

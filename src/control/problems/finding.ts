@@ -19,6 +19,7 @@ export type ProblemKind =
   | "crash_loop"
   | "down"
   | "no_backend"
+  | "requests_failing"
   | "job_failed"
   | "disk_filling"
   | "copy_missing"

@@ -41,5 +41,6 @@ export async function checkSelf(
       return { role, expiryTime: timeToMessage(expiryTimeMs) };
     }),
     networkFaults: [...(await networks.listFaults())],
+    recentRequests: [...networks.listRecentRequests()],
   });
 }

@@ -41,7 +41,7 @@ import { createSimulatedImages } from "./images.ts";
 import type { Network } from "./network.ts";
 import { createKnock, createSimulatedPeers } from "./peer-connections.ts";
 import type { SimulatedProcess } from "./process.ts";
-import { busyProxies, problemOf } from "./programs.ts";
+import { busyProxies, problemOf, proxiedRequests } from "./programs.ts";
 import { createRemoteStore } from "./remote-store.ts";
 import type { Scheduler } from "./scheduler.ts";
 
@@ -150,6 +150,7 @@ export async function startDaemon(
     capabilities: await runtime.start(),
     networks: {
       ...networks,
+      listRecentRequests: () => proxiedRequests.get(machine.host) ?? [],
       usesOf: async (vmId: string, homeId: string) => ({
         ...(await networks.usesOf(vmId, homeId)),
         inProgress: Number(busyProxies.has(machine.host)),

@@ -1,4 +1,5 @@
 /** Good and bad versions of a service. A guest runs the program that its command line names, such as `program=crashes`. */
+import type { RecentRequests } from "#model/network/traffic.ts";
 import type { SimulatedGuest, SimulatedHost } from "#runtime/simulated/simulated-host.ts";
 
 export const badPrograms = ["fails-check", "crashes", "hangs", "fails-requests"] as const;
@@ -13,6 +14,8 @@ export const agesMs = new WeakMap<SimulatedGuest, number>();
 export const ailingGuests = new WeakSet<SimulatedGuest>();
 /** The proxy of each of these machines has a request in progress, to every member that asks. */
 export const busyProxies = new WeakSet<SimulatedHost>();
+/** The proxy of each of these machines has counted these. */
+export const proxiedRequests = new WeakMap<SimulatedHost, readonly RecentRequests[]>();
 
 export function programOf(commandLine: string | undefined): Program | undefined {
   return /^program=(\S+)/.exec(commandLine ?? "")?.[1] as Program | undefined;

@@ -1,7 +1,11 @@
 /** Both ends of the call by which the leader learns of the problems that only the nodes know. */
 import type { ServiceImpl } from "@connectrpc/connect";
 import type { NodeChecks } from "#control/problems/find-reported-problems.ts";
-import { type CheckNodeResponse, NodeProblemService } from "#gen/api/blixard/node/v1/problem_pb.ts";
+import {
+  type CheckNodeResponse,
+  NodeProblemService,
+  type RecentRequests,
+} from "#gen/api/blixard/node/v1/problem_pb.ts";
 import { formatDuration } from "#base/quantity.ts";
 import { withDeadline } from "#base/waiting.ts";
 import { compareClocks, WRONG_CLOCK_MS } from "#model/cluster/node-link.ts";
@@ -15,6 +19,8 @@ export function createNodeProblemHandler({ checkSelf }: NodePorts): ServiceImpl<
   return { checkNode: async (_request, { signal }) => withinLimits(await checkSelf(signal)) };
 }
 
+const hasFailures = ({ failures }: RecentRequests): boolean => failures.some((count) => count > 0);
+
 function withinLimits(check: CheckNodeResponse): CheckNodeResponse {
   const first = <T>(entries: readonly T[]): T[] => entries.slice(0, MAXIMUM_ENTRIES);
   return {
@@ -24,6 +30,7 @@ function withinLimits(check: CheckNodeResponse): CheckNodeResponse {
     fillingGuests: first(check.fillingGuests),
     certificates: first(check.certificates),
     networkFaults: first(check.networkFaults),
+    recentRequests: first(check.recentRequests.toSorted((one, other) => +hasFailures(other) - +hasFailures(one))),
   };
 }
 
