@@ -27,7 +27,7 @@ const judgedFailures = new Map<string, number>();
 const memberCounts: Pick<MemberCounts, "counterOf"> = {
   counterOf: (vmId) => ({
     add: (_requests, failures) => void addCount(judgedFailures, vmId, failures),
-    ...{ wantsExample: () => false, keepExample() {}, setWaiting() {} },
+    ...{ wantsExample: () => false, keepExample() {}, setWaiting() {}, addExport() {} },
   }),
 };
 let scene: ProxyScene;
@@ -193,7 +193,7 @@ describe("a safe request", { skip }, () => {
     const { faults, attempts } = await serve("partial", "http1", 2, { timeoutMs: 500 });
     const cases: readonly (readonly [Handler, answer: string, attemptCount: number])[] = [
       [(_, socket) => socket.end("HTTP/1.1 200 OK\r\n"), "200", 2],
-      [(response) => response.writeHead(503).end(), "503", 1],
+      [(response) => Object.assign(response, { statusCode: 503 }).end(), "503", 1],
       [(_, socket) => socket.end("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhalf"), "cut off", 1],
       [() => {}, "504", 1],
     ];
