@@ -302,6 +302,18 @@ describe("mail", () => {
     assert.match(mail.text ?? "", /^Log: <!channel> .* Bcc: other@example.com \. red What to do: pay\n\nhttp:/m);
   });
 
+  test("greets with the domain of its sender", async (context) => {
+    const greetings: string[] = [];
+    const { address } = await startMailReceiver(context, {
+      onMailFrom(_from, { hostNameAppearsAs }, done) {
+        greetings.push(hostNameAppearsAs);
+        done();
+      },
+    });
+    await send({ url: `smtp://${address}`, ...people, from: "blixard@ops.example.com" });
+    assert.deepEqual(greetings, ["ops.example.com"]);
+  });
+
   test("about an end answers the one that opened the problem", async (context) => {
     const { address, mails } = await startMailReceiver(context, { disabledCommands: ["STARTTLS"] });
     const spec = { url: `smtp://${address}`, ...people };

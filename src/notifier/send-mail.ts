@@ -7,6 +7,7 @@
  */
 import { once } from "node:events";
 import { connect } from "node:net";
+import { domainToASCII } from "node:url";
 import { createTransport } from "nodemailer";
 import { BlixardError, messageOf } from "#base/errors.ts";
 import { systemCodeOf } from "#base/system-error.ts";
@@ -39,6 +40,8 @@ export async function sendMail(
       port,
       secure,
       connection,
+      // Google's relay refuses the library's default for a host without a domain, which is [127.0.0.1].
+      name: domainToASCII(domainOf(spec.from)),
       requireTLS: hasLogin,
       tls: { rejectUnauthorized: secure || hasLogin },
       maxResponseSize: MAXIMUM_ANSWER_BYTES,
@@ -53,9 +56,13 @@ export async function sendMail(
   }
 }
 
+function domainOf(address: string): string {
+  return address.slice(address.lastIndexOf("@") + 1);
+}
+
 function mailOf({ from, to, consoleUrl }: NotifierSpec, message: Message) {
   const { headline, lines, link } = textOf(message, consoleUrl);
-  const messageIdOf = (id: string): string => `<${id}@${from.split("@").at(-1)}>`;
+  const messageIdOf = (id: string): string => `<${id}@${domainOf(from)}>`;
   const openedId = message.notices.length === 1 ? message.notices[0]?.openedId : undefined;
   return {
     from: { name: "Blixard", address: from },

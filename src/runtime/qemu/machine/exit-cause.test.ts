@@ -114,6 +114,13 @@ describe("the end of a container's program", () => {
       assert.deepEqual([planned.cause, planned.exitCode ?? planned.signal], [cause, how]);
     });
   }
+
+  it("an illegal instruction names the setting of the processor, also if a shell reports it", () => {
+    const detailOf = (report: object): string => planVmExit(exitWith(reported(report))).detail;
+    assert.match(detailOf({ signal: 4 }), /^killed by SIGILL\. .*AVX.*cpu = "host".*--cpu host$/);
+    assert.match(detailOf({ code: 132 }), /^exit code 132\. .*cpu = "host"/);
+    assert.equal(detailOf({ signal: 11 }), "killed by SIGSEGV");
+  });
 });
 
 describe("the first line of an exit's details, which the CLI and the log show,", () => {

@@ -28,6 +28,12 @@ const usualMeanings: Readonly<Record<number, string>> = {
   127: ", which usually means that a command was not found",
 };
 
+const SIGILL = 4;
+/** A shell adds the signal that has killed its command to this, and exits with the sum. */
+const SIGNALLED_CODE = 128;
+const ADVICE_ON_PROCESSOR =
+  'The program may need an instruction that the guest\'s processor lacks, such as AVX. To give it all that the node has, write cpu = "host" in its file (in a Compose file, under x-blixard), or update it with --cpu host';
+
 /** @param agentTail the last output of the guest's agent. Undefined if it has no such report */
 export function findProgramExit(agentTail: string): Omit<VmExit, "timeMs"> | undefined {
   const report = matchJson(exitReport, lastLineOf(agentTail));
@@ -40,6 +46,8 @@ export function findProgramExit(agentTail: string): Omit<VmExit, "timeMs"> | und
       : { exitCode: undefined, signal: signalNameOf(signal), detail: `${subject}killed by ${signalNameOf(signal)}` };
   if (stopped) return { ...how, cause: "shutdown" };
   if (outOfMemory) return { ...how, cause: "out_of_memory" };
+  if (signal === SIGILL || (signal === 0 && code === SIGNALLED_CODE + SIGILL))
+    return { ...how, cause: "program_failed", detail: `${how.detail}. ${ADVICE_ON_PROCESSOR}` };
   return { ...how, cause: how.exitCode === 0 ? "completed" : "program_failed" };
 }
 
