@@ -81,7 +81,7 @@ const metrics = section("Metrics.", {
   ),
   temporality: withComputedDefault(
     choice("cumulative", "delta", "lowmemory"),
-    '`"delta"` for a Datadog agent (host `datadog-agent`), else `"cumulative"`',
+    '`"delta"` for Datadog (its intake, or the host `datadog-agent`), else `"cumulative"`',
     ({ get }) => {
       const endpoint = get("observability.metrics.otlp_endpoint");
       return (typeof endpoint === "string" ? otlpVendorOf(endpoint)?.temporality : undefined) ?? "cumulative";

@@ -16,6 +16,12 @@ const vendors: readonly (OtlpVendor & { readonly host: RegExp })[] = [
   { host: /^otlp-gateway-[a-z0-9-]+\.grafana\.net$/, protocol: "http/protobuf", basePath: "/otlp" },
   // The Datadog agent. Source: https://docs.datadoghq.com/opentelemetry/guide/otlp_delta_temporality/
   { host: /^datadog-agent(?:\.[a-z0-9.-]+)?$/, temporality: "delta" },
+  // Datadog's own intake, at each of its sites. Source: https://docs.datadoghq.com/opentelemetry/setup/otlp_ingest/metrics/
+  {
+    host: /^otlp\.(?:[a-z0-9]+\.)?(?:datadoghq\.com|datadoghq\.eu|ddog-gov\.com)$/,
+    protocol: "http/protobuf",
+    temporality: "delta",
+  },
 ];
 
 /** @param host in lower case, without a port */

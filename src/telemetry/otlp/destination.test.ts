@@ -17,6 +17,7 @@ function summary(destination: Destination): string {
 test("the endpoints in the guide select the correct transport", () => {
   assert.equal(summary(resolve("http://localhost:4317")), "grpc plain localhost 4317");
   assert.equal(summary(resolve("http://datadog-agent:4317")), "grpc plain datadog-agent 4317");
+  assert.match(summary(resolve("https://otlp.datadoghq.com")), /^http\/protobuf tls otlp.datadoghq.com 443 \/v1\//);
   const grafana = "https://otlp-gateway-prod-us-central-0.grafana.net";
   for (const endpoint of [`${grafana}:443`, grafana, `${grafana}/otlp`, `${grafana}/otlp/`]) {
     assert.equal(

@@ -129,6 +129,7 @@ const httpProblems: Readonly<Record<number, NetworkProblem>> = {
   403: "forbidden",
   404: "signal_not_taken",
   407: "unauthenticated",
+  408: "server_unavailable",
   413: "request_too_large",
   426: "http_to_grpc_port",
   429: "throttled",

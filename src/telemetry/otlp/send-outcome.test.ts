@@ -58,9 +58,9 @@ test("gRPC: the retry delay of a server is respected, and RESOURCE_EXHAUSTED is 
   assert.ok(day.kind === "retry" && (day.afterMs ?? 0) <= 600_000, "patience has an end");
 });
 
-test("HTTP: only 429, 502, 503 and 504 are retried, and 404 means that the signal is not supported", () => {
+test("HTTP: only 408, 429, 502, 503 and 504 are retried, and 404 means that the signal is not supported", () => {
   for (let statusCode = 300; statusCode < 600; statusCode++) {
-    const expected = [429, 502, 503, 504].includes(statusCode)
+    const expected = [408, 429, 502, 503, 504].includes(statusCode)
       ? "retry"
       : statusCode === 404
         ? "unsupported"

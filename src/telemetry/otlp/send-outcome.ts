@@ -47,7 +47,7 @@ const RETRYABLE_GRPC = new Set<number>([
   status.DATA_LOSS,
 ]);
 
-const RETRYABLE_HTTP = new Set([429, 502, 503, 504]);
+const RETRYABLE_HTTP = new Set([408, 429, 502, 503, 504]);
 
 /** Upper limit for a delay that a server asks for. */
 const MAXIMUM_AFTER_MS = 10 * 60_000;
