@@ -64,7 +64,7 @@ test("a user without the right private-ranges gets egress without the LAN, and i
   const ada = await logIn("ada", "--role operator --project default");
   const eve = await logIn("eve", "--role operator --project default --allow private-ranges");
   // A diff that finds differences ends with 1.
-  assert.match(await ada.fail(`diff -f ${path}`), /^warning: .* you lack the right private-ranges\n/);
+  assert.match(await ada.fail(`diff -f ${path}`), /^warning: .* you lack the right private-ranges$/m);
   assert.doesNotMatch(await eve.fail(`diff -f ${path}`), /warning/);
 });
 

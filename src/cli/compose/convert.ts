@@ -18,6 +18,8 @@ export interface Conversion {
   readonly toml: string;
   readonly file: ParsedFile;
   readonly notes: readonly string[];
+  /** See `Project`. */
+  readonly paths: readonly string[];
   /** Each service has such a name while it is a VM, a group or a job of its own. */
   readonly serviceNames: readonly string[];
 }
@@ -56,6 +58,7 @@ export function convertCompose(request: ProjectRequest, options: TranslationOpti
   return {
     toml,
     file: { ...file, tables },
+    paths: project.paths,
     serviceNames: services.map(([name]) => objectName(translation.prefix, name)),
     notes: [...report.notes.toSorted(byPlace).map(formatProblem), ...warnings],
   };

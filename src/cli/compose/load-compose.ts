@@ -7,10 +7,10 @@ import { type LoadedFiles, STANDARD_INPUT, type Table } from "../file/read-file.
 import { usageError } from "../usage-error.ts";
 import { readVmFileInput } from "../vm/vm-input.ts";
 import { convertCompose } from "./convert.ts";
+import type { FoundComposeFiles } from "./find-files.ts";
 import type { ProjectRequest, SourceFile } from "./read/load-project.ts";
 
-export interface ComposeChoice {
-  readonly file: readonly string[];
+export interface ComposeChoice extends FoundComposeFiles {
   readonly profile: readonly string[];
   readonly envFile: readonly string[];
 }
@@ -31,7 +31,13 @@ export async function readComposeFiles({ io, signal }: CommandContext, choice: C
     );
   }
   const [first = usageError("there is no compose.yaml", "Give a Compose file with -f."), ...others] = files;
-  return { files: [first, ...others], environment: io.environment, envFiles: choice.envFile, profiles: choice.profile };
+  const { envFile: envFiles, profile: profiles, searchedFolder } = choice;
+  return { files: [first, ...others], environment: io.environment, envFiles, profiles, searchedFolder };
+}
+
+/** Variables and override files choose what is deployed, so each command says what they have chosen. */
+export function readFilesLine(paths: readonly string[]): string {
+  return `Files read: ${paths.join(", ")}`;
 }
 
 /**
@@ -47,18 +53,20 @@ export async function loadCompose(
   const request = await readComposeFiles(context, choice);
   const { path } = request.files[0];
   function convert(reachesLan: boolean, imageVolumes?: ImageVolumes) {
-    const { file, notes, serviceNames } = convertCompose(request, { isPrinted: false, reachesLan, imageVolumes });
+    const { file, ...conversion } = convertCompose(request, { isPrinted: false, reachesLan, imageVolumes });
+    const { notes, paths, serviceNames } = conversion;
     if (file.variantProjects.length > 0)
       usageError("`in` and `only_in` are for TOML files", "Put what differs into a second Compose file.");
     const { files, movedTo } = moveToProject(path, [file], choice.project, context.io.environment);
-    return { notes, serviceNames, files, movedTo, tables: files.flatMap(({ tables }) => tables) };
+    return { notes, paths, serviceNames, files, movedTo, tables: files.flatMap(({ tables }) => tables) };
   }
   const withLan = convert(true);
   // The right is only needed to add ranges. So a colleague who lacks it does not take them from a network that has them.
   const networks = withLan.tables.filter(({ format, values }) => format.kind === "network" && values["egress_ranges"]);
   const problems = networks.length === 0 ? [] : await validate(networks);
   const isDenied = problems.some(({ code, field }) => code === "PERMISSION_DENIED" && field.includes("egressRanges"));
-  const { notes, ...loaded } = isDenied ? convert(false) : withLan;
+  const { notes, paths, ...loaded } = isDenied ? convert(false) : withLan;
+  await context.printer.note(readFilesLine(paths));
   await context.printer.warn(...notes, ...(isDenied ? [NO_LAN] : []));
   async function withImageVolumes(imageVolumes: ImageVolumes) {
     const { notes: all, ...next } = convert(!isDenied, imageVolumes);

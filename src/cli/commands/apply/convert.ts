@@ -2,7 +2,7 @@
 import { anyText, defineCommand, repeated } from "../../command.ts";
 import { convertCompose } from "../../compose/convert.ts";
 import { composeOptions, expandComposeFiles } from "../../compose/find-files.ts";
-import { readComposeFiles } from "../../compose/load-compose.ts";
+import { readComposeFiles, readFilesLine } from "../../compose/load-compose.ts";
 
 const WITHOUT_IMAGES =
   "No image was read. If that of a group declares a VOLUME, an apply of the Compose file adds a volume, which this output lacks.";
@@ -14,7 +14,7 @@ export const convert = defineCommand({
   options: {
     file: repeated(
       "PATH",
-      "A Compose file, its folder, or `-` for standard input. Later files override earlier ones (default: the Compose file of this folder, and its override file).",
+      "A Compose file, its folder, or `-` for standard input. Later files override earlier ones (default: those of COMPOSE_FILE, or else the Compose file of this folder and its override file).",
       anyText,
       { short: "f", complete: "file" },
     ),
@@ -26,10 +26,11 @@ export const convert = defineCommand({
   },
   readOnly: true,
   run: async (context, _arguments, options) => {
-    const file = expandComposeFiles(options.file, context.io.environment);
-    const request = await readComposeFiles(context, { ...options, file });
-    const { toml, notes, file: parsed } = convertCompose(request, { isPrinted: true, reachesLan: true });
+    const found = expandComposeFiles(options, context.io.environment);
+    const request = await readComposeFiles(context, { ...options, ...found });
+    const { toml, notes, paths, file: parsed } = convertCompose(request, { isPrinted: true, reachesLan: true });
     const hasGroups = parsed.tables.some(({ format }) => format.kind === "group");
+    await context.printer.note(readFilesLine(paths));
     await context.printer.warn(...notes);
     if (hasGroups) await context.printer.note(WITHOUT_IMAGES);
     await context.io.stdout.write(toml);

@@ -85,10 +85,10 @@ export async function readRequest(
 
 async function loadAnyFiles(context: CommandContext, options: OptionValues<typeof fileOptions>): Promise<LoadedFiles> {
   const { file, profile, envFile, project } = options;
-  const composeFiles = findComposeFiles(file, context.io.environment);
-  if (composeFiles.length > 0) {
+  const composeFiles = findComposeFiles(options, context.io.environment);
+  if (composeFiles.file.length > 0) {
     const { loadCompose } = await import("../../compose/load-compose.ts");
-    return loadCompose(context, { ...options, file: composeFiles }, async (tables) => {
+    return loadCompose(context, { ...options, ...composeFiles }, async (tables) => {
       const header = create(ApplyHeaderSchema);
       return (await context.node.client(ApplyService).diff(messagesOf({ tables }, header))).plan?.problems ?? [];
     });

@@ -3,8 +3,7 @@
  *
  *   each document: long forms and variables ─► include ─► extends ─► merged into the earlier ones ─► profiles
  */
-import { existsSync } from "node:fs";
-import { basename, dirname, join, relative, resolve } from "node:path";
+import { basename, dirname, relative, resolve } from "node:path";
 import type { YAMLError } from "yaml";
 import { messageOf, messageWithHint } from "#base/errors.ts";
 import type { Environment } from "#config/paths.ts";
@@ -14,6 +13,7 @@ import type { Position } from "#config/toml-document.ts";
 import { parseYamlDocuments, type YamlNode } from "#config/yaml-documents.ts";
 
 import { readEnvFiles } from "../../vm/env-file.ts";
+import { defaultEnvFileIn, type EnvFileChoice, findEnvFiles } from "../find-env-files.ts";
 import { topKeys } from "./keys.ts";
 import { readScalar } from "./scalars.ts";
 import { isAddress, type Keys, read, type Reading, section, text as textShape } from "./shapes.ts";
@@ -30,12 +30,11 @@ export interface SourceFile {
   readonly text: string;
 }
 
-export interface ProjectRequest {
+export interface ProjectRequest extends EnvFileChoice {
   /** Relative paths begin in the folder of the first one. */
   readonly files: readonly [SourceFile, ...SourceFile[]];
-  readonly environment: Environment;
-  /** Without any, `.env` is read if it exists. */
-  readonly envFiles: readonly string[];
+  /** Its `.env` may have named the files, and it overrides the one beside the first file. */
+  readonly searchedFolder?: string | undefined;
   readonly profiles: readonly string[];
 }
 
@@ -46,7 +45,10 @@ export interface Project {
   readonly root: Value;
   /** Those of the shell and of `envFiles`. */
   readonly variables: Environment;
+  /** A later one overrides an earlier one. */
   readonly envFiles: readonly string[];
+  /** The Compose files that were read, and `envFiles`, as messages show them. */
+  readonly paths: readonly string[];
 }
 
 interface Scope {
@@ -65,9 +67,10 @@ export function loadProject(request: ProjectRequest, report: Report): Project {
   const { files, environment } = request;
   const directory = dirname(resolve(files[0].path));
   const top: Origin = { place: placeIn(files[0].path, { line: 1, column: 1 }), key: "" };
-  const envFiles = orDefaultEnvFile(request.envFiles, directory);
+  const groups = findEnvFiles(request, [request.searchedFolder ?? directory, directory]);
+  const envFiles = groups.toReversed().flat();
   // The TOML names these files too, and reading it reports what is wrong with them.
-  const variables = readVariables(environment, envFiles, top, new Report());
+  const variables = groups.reduce((outer, paths) => readVariables(outer, paths, top, new Report()), environment);
   const loader = new Loader(report);
   const named = variables[NAME_VARIABLE] || loader.findName(files, { directory, variables, includers: [] });
   const name = (named || basename(directory)).toLowerCase().replaceAll(/[^a-z0-9_-]/g, "");
@@ -83,15 +86,11 @@ export function loadProject(request: ProjectRequest, report: Report): Project {
   };
   const root = mapServices(merged ?? top, (services) => services.filter(([, service]) => isActive(service)));
   reportFates(root, topKeys, report);
-  return { name, directory, root, variables, envFiles };
+  return { name, directory, root, variables, envFiles, paths: [...loader.paths, ...envFiles.map(shownPath)] };
 }
 
 function placeIn(file: string, position: Position) {
   return { kind: "file", file, ...position } as const;
-}
-
-function orDefaultEnvFile(given: readonly string[], directory: string): readonly string[] {
-  return given.length > 0 ? given.map((path) => resolve(path)) : [join(directory, ".env")].filter(existsSync);
 }
 
 function readVariables(outer: Environment, paths: readonly string[], origin: Origin, report: Report): Environment {
@@ -132,6 +131,10 @@ class Loader {
 
   constructor(report: Report) {
     this.#report = report;
+  }
+
+  get paths(): Iterable<string> {
+    return this.#documents.keys();
   }
 
   /** Other values may use the name, so it is read before them. The last one counts. */
@@ -195,7 +198,8 @@ class Loader {
       return this.#report.refuse(entry, "the files include each other in a circle");
     const files = paths.flatMap((path) => this.#open(path, entry) ?? []);
     const directory = textOf(entry, "project_directory") || dirname(paths[0] ?? "");
-    const envFiles = orDefaultEnvFile(textsOf(entry, "env_file"), directory);
+    const named = textsOf(entry, "env_file");
+    const envFiles = named.length > 0 ? named : defaultEnvFileIn(directory);
     const variables = readVariables(scope.variables, envFiles, entry, this.#report);
     return this.merge(files, { ...scope, directory, variables });
   }
