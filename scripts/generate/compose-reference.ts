@@ -39,11 +39,24 @@ A file may have 1 MiB and ${MAXIMUM_YAML_DEPTH} levels, and with its aliases ${c
 |---|---|
 | has no volume | a [group](../how-to/groups.md) |
 | has a volume, or publishes a port at the address of one machine | a VM, which an apply restarts when it has changed |
-| may end by itself: it has no ports and no check, and \`restart: "no"\`, or a command and no \`restart\` while others have one | a VM, which stays stopped when its program has completed. For any other such service, set \`x-blixard.job\` |
+| may end by itself: it has no ports and no check, and \`restart\` is \`"no"\` or \`on-failure\`, or it has a command and no \`restart\` while others have one | a VM, which stays stopped when its program has completed. For any other such service, set \`x-blixard.job\`. With \`on-failure\`, a group that exists stays until an apply has \`--prune\`, and \`x-blixard.job: false\` or a key of groups keeps it |
 | shares a volume, or has \`network_mode: service:NAME\` | [a program](../how-to/containers.md#several-programs-in-one-vm) in the VM of the first such service that has ports, a check or \`restart\`. These need different ports. That one also sees the others' volumes, in \`/.volumes\` |
 | another one waits for with \`service_completed_successfully\` | a [job](../how-to/jobs.md). If it shares a volume, it is a program that runs at each start of the VM |
 
 The service \`db\` of the Compose project \`shop\` is \`shop-db\` in commands, and \`db\` in the network. **Set \`name\`:** otherwise, another folder means another project, with empty volumes.
+
+## Images
+
+| \`pull_policy\` | with \`image\` | with \`image\` and \`build\` |
+|---|---|---|
+| not set (in TOML: \`newer\`) | your own image on this machine, or else the registry's | pulled if the registry has it, or else built. It is built without asking if it is your own image, or if the cluster's version was built under this name |
+| \`missing\`, \`if_not_present\` | the same, but a tag that the cluster has is not looked up again, except \`latest\` | the same |
+| \`always\`, \`daily\`, \`weekly\`, \`every_12h\` | the registry's | pulled if the registry has it, or else built |
+| \`never\`, \`build\` | the image on this machine, or else a refusal | built |
+
+Your own image is one that Docker, Podman or buildah has, and the registry lacks. Unlike in Compose, an old copy of the registry's image on your machine does not hold the cluster back. Each \`apply\` and \`diff\` repeats a build, as \`docker compose up --build\` does.
+
+If the cluster has pulled an image and its registry cannot be asked, \`apply\` and \`diff\` fail. The error names the digest with which they work without the registry. [Images](../how-to/images.md#reach-a-registry) describes logins, certificates and mirrors.
 
 ## Mounts
 

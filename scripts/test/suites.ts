@@ -98,7 +98,7 @@ export const SUITES: readonly Suite[] = [
   { ...UNITS, files: ["test/simulation/**"], sharedProcess: "simulations" },
   { ...UNITS, files: ["test/*", "{bench,images,scripts}/**", "test/**/support/**"], sharedProcess: "tools" },
   { ...QUICK, files: filesIn("test/integration", ...QUICK_INTEGRATION) },
-  { ...CI, files: filesIn("test/integration", "image-builds"), needs: ["buildah"] },
+  { ...CI, files: filesIn("test/integration", "image-builds"), needs: ["buildah", "podman"] },
   { ...LONG, files: filesIn("test/integration", "ntfy"), needs: ["ntfy"] },
   { ...CI, files: ["test/integration/**"] },
 

@@ -4,31 +4,40 @@
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import type { Readable } from "node:stream";
 import { systemCodeOf } from "#base/system-error.ts";
 
 export interface UserProgramOptions {
   /** The program is looked up on its PATH. */
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** It gets both outputs. */
+  readonly input?: string | undefined;
+  /** It gets the standard error, and without `readResult` also the standard output. */
   readonly onOutput: (data: Buffer) => void;
+  /** It reads the standard output to its end. */
+  readonly readResult?: ((stdout: Readable) => Promise<void>) | undefined;
   /** It sends SIGTERM, so that the program can clean up. */
   readonly signal: AbortSignal;
 }
 
-/** @throws the signal's reason; errors of the system */
+/** @throws the signal's reason; errors of the system and of `readResult` */
 export async function runUserProgram(
   program: string,
   args: readonly string[],
-  { environment, onOutput, signal }: UserProgramOptions,
+  { environment, input, onOutput, readResult, signal }: UserProgramOptions,
 ): Promise<"succeeded" | "failed" | "missing"> {
-  const child = spawn(program, args, { env: environment, signal, stdio: ["ignore", "pipe", "pipe"] });
-  for (const output of [child.stdout, child.stderr]) output.on("data", onOutput);
+  // The system would search folders of its own choice. Windows spells the name `Path`.
+  if (!Object.keys(environment).some((name) => name.toUpperCase() === "PATH")) return "missing";
+  const child = spawn(program, args, { env: environment, signal });
+  // A program may end without reading its input. Its exit code says whether that is a failure.
+  child.stdin.on("error", () => undefined).end(input);
+  child.stderr.on("data", onOutput);
+  if (readResult === undefined) child.stdout.on("data", onOutput);
   try {
-    const [code] = (await once(child, "close")) as [number | null];
-    return code === 0 ? "succeeded" : "failed";
+    await Promise.all([once(child, "close"), readResult?.(child.stdout)]);
+    return child.exitCode === 0 ? "succeeded" : "failed";
   } catch (error) {
     signal.throwIfAborted();
-    if (systemCodeOf(error) === "ENOENT") return "missing";
+    if (child.pid === undefined && systemCodeOf(error) === "ENOENT") return "missing";
     throw error;
   }
 }

@@ -68,7 +68,7 @@ test("a user without the right private-ranges gets egress without the LAN, and i
   assert.doesNotMatch(await eve.fail(`diff -f ${path}`), /warning/);
 });
 
-test("a folder that an image declares gets a volume, also while the registry is away", async (context) => {
+test("a folder that an image declares gets a volume, and no plan guesses while the registry is away", async (context) => {
   const { scene, registry, path } = await createShop(context, { Volumes: { "/data": {} } });
   const failOnce = (): void => registry.answerOnce(/manifests/, (_, response) => void response.writeHead(404).end());
   failOnce();
@@ -83,8 +83,8 @@ test("a folder that an image declares gets a volume, also while the registry is 
   assert.match(await scene.succeed("apply", "-f", path), /^\+ volume data-\w{5}$/m);
   failOnce();
   const again = await scene.run("diff", "-f", path);
-  assert.match(again.errors, /the source of image shop-app was not compared/);
-  assert.doesNotMatch(again.output + again.errors, /group shop-web|no longer declared|was not read/);
+  assert.match(again.errors, /image shop-app: source: it is unknown whether the source has changed/);
+  assert.equal(again.output, "");
 });
 
 test("--project puts a Compose file into another project than its own", async (context) => {
@@ -127,4 +127,18 @@ test("a diff asks the registry about all images at once, and about each only onc
   logins.areHeld = true;
   await scene.succeed("diff", "-f", path);
   assert.equal(logins.count, tags.length);
+});
+
+test("a group that gets restart: on-failure stays until --prune, and then becomes a VM that can complete", async (context) => {
+  const { scene } = await createShop(context);
+  const path = await scene.write("shop/compose.yaml", "services: { seed: { image: $IMAGE, command: seed } }");
+  await scene.succeed("apply", "-f", path);
+  await scene.write("shop/compose.yaml", "services: { seed: { image: $IMAGE, command: seed, restart: on-failure } }");
+  const kept = await scene.run("diff", "-f", path);
+  assert.equal(kept.exitCode, 0, kept.output + kept.errors);
+  assert.match(kept.errors, /the group shop-seed starts its program again .* --prune replaces it/);
+  await scene.succeed("apply", "-f", path);
+  assert.match(await scene.succeed("apply", "-f", path, "--prune"), /^\+ vm shop-seed$/m);
+  assert.equal(scene.api.cache.snapshot().findVm("shop-seed")?.intent.spec.restartPolicy, "on-failure");
+  assert.equal((await scene.run("diff", "-f", path)).exitCode, 0);
 });

@@ -147,7 +147,9 @@ test("an apply imports a source with new content, and gives the new version to w
   await rm(join(scene.api.directory, "shop.tar"));
   const withoutSource = await scene.diff(file);
   assert.equal(withoutSource.exitCode, 0);
-  assert.match(withoutSource.errors, /the source of image shop was not compared with it: .*cannot be read/);
+  assert.match(withoutSource.errors, /image shop stays as it is, because this machine lacks .*shop.tar/);
+  await scene.write("shop.tar", "");
+  assert.match(await refused(scene, file), /it is unknown whether the source has changed: .*shop.tar is empty/);
 });
 
 test("the checksum of an archive still pins its image", async (context) => {

@@ -2,6 +2,7 @@
 import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
+import { createServer as createTlsServer, type ServerOptions } from "node:https";
 import type { AddressInfo } from "node:net";
 
 export interface RegistryDouble extends AsyncDisposable {
@@ -26,11 +27,14 @@ export interface RegistryDoubleOptions {
   readonly login?: { readonly username: string; readonly password: string };
   /** Each answer waits for this, as if the registry were far away. */
   readonly beforeAnswer?: (path: string) => Promise<unknown>;
+  /** Default: plain HTTP. */
+  readonly tls?: ServerOptions;
 }
 
 export async function startRegistryDouble({
   login,
   beforeAnswer,
+  tls,
 }: RegistryDoubleOptions = {}): Promise<RegistryDouble> {
   const blobs = new Map<string, { readonly content: Buffer; readonly mediaType: string }>();
   const tags = new Map<string, string>();
@@ -46,7 +50,7 @@ export async function startRegistryDouble({
     if (special >= 0) return answers.splice(special, 1)[0]?.answer(request, response);
     if (url.startsWith("/token?")) return sendToken(request, response);
     if (!authorizations.has(headers.authorization ?? "")) {
-      const realm = `Bearer realm="http://${headers.host}/token",service="double",scope="repository:team/app:pull"`;
+      const realm = `Bearer realm="${tls === undefined ? "http" : "https"}://${headers.host}/token",service="double",scope="repository:team/app:pull"`;
       return void response.writeHead(401, { "www-authenticate": realm }).end();
     }
     sendContent(request, response);
@@ -61,7 +65,8 @@ export async function startRegistryDouble({
 
   function sendContent({ url = "", headers }: IncomingMessage, response: ServerResponse): void {
     const reference = /^\/v2\/team\/app\/(?:manifests|blobs)\/(.+)$/.exec(url)?.[1] ?? "";
-    const found = blobs.get(tags.get(reference) ?? reference);
+    const digest = tags.get(reference) ?? reference;
+    const found = blobs.get(digest);
     if (found === undefined) {
       const body = { errors: [{ code: "MANIFEST_UNKNOWN", message: "manifest unknown" }] };
       return void response.writeHead(404).end(JSON.stringify(body));
@@ -69,14 +74,20 @@ export async function startRegistryDouble({
     const { content, mediaType } = found;
     const from = Number(/^bytes=(\d+)-$/.exec(headers.range ?? "")?.[1] ?? 0);
     const range = { "content-range": `bytes ${from}-${content.length - 1}/${content.length}` };
-    response.writeHead(from > 0 ? 206 : 200, { "content-type": mediaType, ...(from > 0 ? range : {}) });
+    response.writeHead(from > 0 ? 206 : 200, {
+      "content-type": mediaType,
+      "docker-content-digest": digest,
+      ...(from > 0 ? range : {}),
+    });
     response.end(content.subarray(from));
   }
 
-  const server = createServer((request, response) => {
+  function receive(request: IncomingMessage, response: ServerResponse): void {
     if (beforeAnswer === undefined) handle(request, response);
     else void beforeAnswer(request.url ?? "").then(() => handle(request, response));
-  }).listen(0, "127.0.0.1");
+  }
+
+  const server = (tls === undefined ? createServer(receive) : createTlsServer(tls, receive)).listen(0, "127.0.0.1");
   await once(server, "listening");
   return {
     host: `127.0.0.1:${(server.address() as AddressInfo).port}`,

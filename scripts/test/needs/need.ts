@@ -18,6 +18,7 @@ export type Need =
   | "newer-qemu"
   | "ntfy"
   | "pip"
+  | "podman"
   | "nginx-image"
   | "psql"
   | "redis-image"

@@ -31,6 +31,7 @@ const PROVIDERS: Readonly<Record<Need, Provider>> = {
   lintian: fromDebian("lintian"),
   mmdebstrap: fromDebian("mmdebstrap"),
   pip: fromDebian("python3-pip"),
+  podman: fromDebian("podman"),
   psql: fromDebian("postgresql-client"),
   restic: fromDebian("restic"),
   runc: fromDebian("runc"),

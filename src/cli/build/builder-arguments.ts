@@ -6,31 +6,49 @@ import type { BuildSettings } from "../file/file-build.ts";
 export const builders = ["docker", "podman", "buildah"] as const;
 export type Builder = (typeof builders)[number];
 
+export interface BuilderTraits {
+  /** Otherwise, it is Podman or buildah, which have the same options. */
+  readonly isDocker: boolean;
+  /** buildx may leave the image in its own cache without `--load`, and Docker's classic builder refuses that option. */
+  readonly needsLoad: boolean;
+}
+
+/** Neither the name nor the version says what `docker build` is. @param help the output of `build --help` */
+export function recognizeBuilder(builder: Builder, help: string): BuilderTraits {
+  const isDocker = builder === "docker" && !/\s--layers\s/.test(help);
+  return { isDocker, needsLoad: isDocker && /\s--load\s/.test(help) };
+}
+
 export interface BuildPlace {
   /** Relative paths begin here. */
   readonly directory: string;
-  /** The builder keeps the image under this name, and with it the layers for the next build. */
-  readonly tag: string;
-  readonly idFile: string;
-  /** It has the text of `dockerfileInline`. */
+  readonly tags: readonly string[];
+  /** It has the text of `dockerfileInline`. `-` is the standard input. */
   readonly inlineFile: string;
   /** Guests are x86-64, also if the builder's machine is not. */
   readonly isOtherPlatform: boolean;
 }
 
 /** An address, such as that of a Git repository or `docker-image://alpine`. */
-const REMOTE = /^(?:[a-z][a-z0-9+.-]*:\/\/|git@)/i;
+const REMOTE = /^(?:[a-z][a-z0-9+.-]*:\/\/|git@|github\.com\/)/i;
 
 export function isRemote(context: string): boolean {
   return REMOTE.test(context);
 }
 
 export function locateContext(directory: string, context = "."): string {
+  // Podman would take Docker's short form for an archive of the branch `master`.
+  const [, repository, rest] = /^(github\.com\/[^#?]*?)(?:\.git)?\/?([#?].*|)$/i.exec(context) ?? [];
+  if (repository !== undefined) return `https://${repository}.git${rest}`;
   return isRemote(context) ? context : resolve(directory, context);
 }
 
 /** Every value is in one word with its option, so none can be taken for an option. */
-export function planBuildArguments(builder: Builder, settings: BuildSettings, place: BuildPlace): readonly string[] {
+export function planBuildArguments(
+  { isDocker, needsLoad }: BuilderTraits,
+  settings: BuildSettings,
+  place: BuildPlace,
+): readonly string[] {
   const { dockerfile, dockerfileInline, ssh = [], noCache = false, pull = false } = settings;
   const { directory } = place;
   const context = locateContext(directory, settings.context);
@@ -40,15 +58,15 @@ export function planBuildArguments(builder: Builder, settings: BuildSettings, pl
     target: settings.target,
     network: settings.network,
     platform: place.isOtherPlatform ? "linux/amd64" : undefined,
-    tag: place.tag,
-    iidfile: place.idFile,
   };
   const each = (pairs: Readonly<Record<string, string>> = {}, word: (name: string, value: string) => string) =>
     Object.entries(pairs).map(([name, value]) => word(name, value));
   return [
     "build",
-    // Their own format has no HEALTHCHECK, and buildah would make one layer of all steps.
-    ...(builder === "docker" ? [] : ["--format=docker", "--layers"]),
+    // buildah would make one layer of all steps.
+    ...(isDocker ? [] : ["--layers"]),
+    ...(needsLoad ? ["--load"] : []),
+    ...place.tags.map((tag) => `--tag=${tag}`),
     ...Object.entries(single).flatMap(([option, value]) => (value === undefined ? [] : `--${option}=${value}`)),
     ...each(settings.args, (name, value) => `--build-arg=${name}=${value}`),
     ...each(settings.labels, (name, value) => `--label=${name}=${value}`),
@@ -57,13 +75,13 @@ export function planBuildArguments(builder: Builder, settings: BuildSettings, pl
     ...each(settings.secretVariables, (id, variable) => `--secret=id=${id},env=${variable}`),
     ...ssh.map((agent) => `--ssh=${agent}`),
     ...(noCache ? ["--no-cache"] : []),
-    ...(pull ? [builder === "docker" ? "--pull" : "--pull-always"] : []),
+    ...(pull ? [isDocker ? "--pull" : "--pull-always"] : []),
     context,
   ];
 }
 
-/** Its layers are not compressed, so the import can leave out those that the cluster has without unpacking anything. */
-export function planSaveArguments(builder: Builder, imageId: string, path: string): readonly string[] {
-  if (builder === "buildah") return ["push", "--quiet", imageId, `docker-archive:${path}`];
-  return ["save", ...(builder === "podman" ? ["--quiet"] : []), `--output=${path}`, imageId];
+export function planInspectArguments(builder: Builder, tag: string, wanted: "id" | "digests"): readonly string[] {
+  if (builder === "buildah")
+    return ["inspect", "--type=image", `--format={{${wanted === "id" ? ".FromImageID" : ".FromImageDigest"}}}`, tag];
+  return ["image", "inspect", `--format={{${wanted === "id" ? ".Id" : "json .RepoDigests"}}}`, tag];
 }

@@ -22,6 +22,8 @@ export interface Conversion {
   readonly paths: readonly string[];
   /** Each service has such a name while it is a VM, a group or a job of its own. */
   readonly serviceNames: readonly string[];
+  /** See `Translation`. */
+  readonly optionalVms: ReadonlySet<string>;
 }
 
 /** @throws ConfigError with all problems */
@@ -59,6 +61,7 @@ export function convertCompose(request: ProjectRequest, options: TranslationOpti
     toml,
     file: { ...file, tables },
     paths: project.paths,
+    optionalVms: translation.optionalVms,
     serviceNames: services.map(([name]) => objectName(translation.prefix, name)),
     notes: [...report.notes.toSorted(byPlace).map(formatProblem), ...warnings],
   };

@@ -33,7 +33,10 @@ export interface FoundComposeFiles {
 
 /** Compose takes the first that exists. */
 const USUAL_NAMES = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
-const OVERRIDE_NAMES = ["compose", "docker-compose"].flatMap((stem) => [`${stem}.override.yml`, `${stem}.override.yaml`]);
+const OVERRIDE_NAMES = ["compose", "docker-compose"].flatMap((stem) => [
+  `${stem}.override.yml`,
+  `${stem}.override.yaml`,
+]);
 const FILE_VARIABLE = "COMPOSE_FILE";
 
 function isFolder(path: string): boolean {

@@ -5,13 +5,16 @@ import { findCacheDir } from "#config/paths.ts";
 import { BlixardError } from "#base/errors.ts";
 import { isDiskFull } from "#base/system-error.ts";
 import type { CliIo } from "../io.ts";
-import { displayUrl, httpGet, readBody } from "./http-get.ts";
+import { displayUrl, followRedirects, readBody } from "./http-get.ts";
+import { versionOf } from "./known-digests.ts";
 import { openPartialDownload, type PartialDownload } from "./partial-download.ts";
 import { RequestFailure, type RetryOptions, withRetries } from "./retry.ts";
 
 export interface DownloadedFile {
   readonly path: string;
   readonly sizeBytes: number;
+  /** See `versionOf`. A download that was continued has none. */
+  readonly version: string | undefined;
   /** Deletes the file. Otherwise, the next download from the same address reuses it. */
   remove(): Promise<void>;
 }
@@ -34,8 +37,8 @@ export async function download(url: URL, options: DownloadOptions): Promise<Down
   const partial = await openPartialDownload(directory, url, { processId: io.processId, nowMs: io.now() });
   try {
     const progress = { hasAnswered: unchanging !== undefined, receivedBytes: () => partial.sizeBytes };
-    await withRetries(options, () => receiveRest(url, partial, options), progress);
-    return { path: partial.path, sizeBytes: partial.sizeBytes, remove: () => partial.remove() };
+    const version = await withRetries(options, () => receiveRest(url, partial, options), progress);
+    return { path: partial.path, sizeBytes: partial.sizeBytes, version, remove: () => partial.remove() };
   } catch (error) {
     if (error instanceof RequestFailure && partial.sizeBytes > 0) throw interrupted(url, error);
     // A user who frees space would not look for it in the cache.
@@ -47,18 +50,19 @@ export async function download(url: URL, options: DownloadOptions): Promise<Down
   }
 }
 
-async function receiveRest(url: URL, partial: PartialDownload, options: DownloadOptions): Promise<void> {
+/** Resolves with the version of the file. */
+async function receiveRest(url: URL, partial: PartialDownload, options: DownloadOptions): Promise<string | undefined> {
   const { io, signal, onProgress, unchanging } = options;
-  if (unchanging !== undefined && partial.sizeBytes === unchanging.sizeBytes) return;
+  if (unchanging !== undefined && partial.sizeBytes === unchanging.sizeBytes) return undefined;
   const headers = rangeOf(partial, unchanging !== undefined);
-  const response =
+  const { response, url: answering } =
     unchanging === undefined
-      ? await httpGet(url, { headers, environment: io.environment, signal })
-      : await unchanging.get(headers);
+      ? await followRedirects(url, { headers, environment: io.environment, signal })
+      : { response: await unchanging.get(headers), url };
   const { headers: answer, statusCode } = response;
   if (statusCode === 416) {
     response.destroy();
-    if (answer["content-range"] === `bytes */${partial.sizeBytes}`) return;
+    if (answer["content-range"] === `bytes */${partial.sizeBytes}`) return undefined;
     await partial.restart(undefined);
     return receiveRest(url, partial, options);
   }
@@ -76,6 +80,7 @@ async function receiveRest(url: URL, partial: PartialDownload, options: Download
     await partial.append(piece);
     onProgress(partial.sizeBytes, totalBytes);
   }
+  return versionOf(answering, response);
 }
 
 function rangeOf({ sizeBytes, validator }: PartialDownload, isUnchanging: boolean): Readonly<Record<string, string>> {

@@ -4,6 +4,7 @@
  */
 import http, { type IncomingMessage } from "node:http";
 import https from "node:https";
+import { type ConnectionOptions, getCACertificates } from "node:tls";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { LimitedBuffer } from "#base/limited-buffer.ts";
 import { trustSystemAuthorities } from "#config/system-authorities.ts";
@@ -12,7 +13,18 @@ import type { Environment } from "#config/paths.ts";
 import { chooseProxy } from "#config/proxy.ts";
 import { RequestFailure } from "./retry.ts";
 
+export interface TlsSettings {
+  /** They are trusted besides those of the system. */
+  readonly authorities: readonly string[];
+  readonly client?: { readonly cert: string; readonly key: string };
+  /** The certificate of this host is not verified, at any port. */
+  readonly unverifiedHost?: string;
+}
+
 export interface HttpGetOptions {
+  /** Asks only for the headers. */
+  readonly isHead?: boolean;
+  readonly tls?: TlsSettings | undefined;
   readonly headers?: Readonly<Record<string, string>>;
   /** Environment, for HTTP_PROXY, HTTPS_PROXY and NO_PROXY. */
   readonly environment: Environment;
@@ -100,7 +112,8 @@ async function request(url: URL, options: HttpGetOptions): Promise<IncomingMessa
   const sent = (secure ? https : http).request(url, {
     agent,
     signal,
-    method: form === undefined ? "GET" : "POST",
+    method: form !== undefined ? "POST" : options.isHead === true ? "HEAD" : "GET",
+    ...(secure && options.tls !== undefined && tlsOptionsOf(url, options.tls)),
     headers: {
       ...headers,
       "accept-encoding": "identity",
@@ -120,6 +133,14 @@ async function request(url: URL, options: HttpGetOptions): Promise<IncomingMessa
   } catch (error) {
     throw networkError(url, error, signal);
   }
+}
+
+function tlsOptionsOf(url: URL, { authorities, client, unverifiedHost }: TlsSettings): ConnectionOptions {
+  return {
+    ...client,
+    ...(authorities.length > 0 && { ca: [...getCACertificates("default"), ...authorities] }),
+    ...(url.hostname === unverifiedHost && { rejectUnauthorized: false }),
+  };
 }
 
 /** Downloads a small text. @throws like `httpGet`; DOWNLOAD_REFUSED if it is too long */

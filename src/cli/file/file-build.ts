@@ -1,8 +1,8 @@
-/** The key `build` of an image: a folder, or a table with the options of the builder. Pure. */
+/** The keys of an image that concern the user's builder: `build` and `pull_policy`. Pure. */
 import { map } from "#config/collection-kinds.ts";
 import { optional } from "#config/schema-types.ts";
 import { tableOf } from "#config/table-list-kind.ts";
-import { anyText, fileKey, type FileValue, flagValue, oneOrMore, textValue } from "./file-keys.ts";
+import { anyText, choiceValue, fileKey, type FileValue, flagValue, oneOrMore, textValue } from "./file-keys.ts";
 
 type Pairs = Readonly<Record<string, string>>;
 
@@ -66,4 +66,14 @@ export const buildKey = fileKey(
   "build",
   buildValue,
   `Folder or Git address that Docker, Podman or buildah builds, in place of \`source\`. A table has the keys ${settings.map(([name]) => `\`${name}\``).join(", ")}.`,
+);
+
+/** An earlier one pulls in more cases. */
+export const pullPolicies = ["always", "newer", "missing", "never", "build"] as const;
+export type PullPolicy = (typeof pullPolicies)[number];
+
+export const pullPolicyKey = fileKey(
+  "pull_policy",
+  choiceValue(pullPolicies),
+  "Lets a `docker://` source also come from the builder on this machine, or from `build`, [as in a Compose file](compose.md#images). Without it, the image always comes from its registry.",
 );

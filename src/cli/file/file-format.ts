@@ -14,7 +14,7 @@ import { MAXIMUM_PUBLISHED_PORTS, type VmNetwork } from "#model/vm/vm-network.ts
 import type { WithMarks } from "#model/secret/credential-marks.ts";
 import { isAbsent, secretFields } from "#model/vm/vm-spec.ts";
 import { vmSpecFromMessage, vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
-import { resolveSource } from "../registry/image-name.ts";
+import { isContainerImageName, resolveSource } from "../registry/image-name.ts";
 import { mergeNetworks, type VmDraft } from "../vm/vm-draft.ts";
 import { excessOfPorts, formatPublishedPort, parsePublishedPorts } from "../vm/vm-input.ts";
 import { networkOf } from "../vm/vm-options.ts";
@@ -25,7 +25,7 @@ import { programsKey } from "./file-programs.ts";
 import { MAXIMUM_EGRESS_RANGES } from "#model/vm/egress-ranges.ts";
 import { vmOf } from "#kinds/vm-settings.ts";
 import { commandTextsOf } from "#model/vm/command-texts.ts";
-import { buildKey } from "./file-build.ts";
+import { buildKey, pullPolicyKey } from "./file-build.ts";
 import { keepReferences } from "./hidden-texts.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
 
@@ -244,10 +244,15 @@ const imageFormat: TableFormat = {
   kind: "image",
   description:
     "An image, which is imported if it is missing or its source has changed. Without a source or a kernel, it is `demo` or from `image catalog`.",
-  keys: [...commonKeys, ...imageKeys, buildKey],
+  keys: [...commonKeys, ...imageKeys, buildKey, pullPolicyKey],
   toContent(values, directory) {
-    if (values["build"] !== undefined && (values["source"] ?? values["digest"]) !== undefined) {
-      const hint = "Leave out `source` and `digest`, or `build`.";
+    const { source, digest, build, pull_policy: policy } = values;
+    if (policy !== undefined) {
+      const hint = 'Write source = "docker://NAME", and leave out `digest` and `kernel`.';
+      if (typeof source !== "string" || !isContainerImageName(source) || (digest ?? values["kernel"]) !== undefined)
+        throw new BlixardError("USAGE", "it is only for an image from a registry", { hint, field: "pull_policy" });
+    } else if (build !== undefined && (source ?? digest) !== undefined) {
+      const hint = "Leave out `source` and `digest`, or `build`. With `pull_policy`, an image is pulled or built.";
       throw new BlixardError("USAGE", "an image that is built has no other source", { hint, field: "build" });
     }
     const given = imageKeys.map(({ name, field }) => {

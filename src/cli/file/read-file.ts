@@ -44,6 +44,8 @@ export interface ParsedFile {
   readonly defaultProject: string | undefined;
   /** `in` and `only_in` name these. */
   readonly variantProjects: readonly string[];
+  /** Those of the shell and of `env_file`. */
+  readonly variables: Environment;
   readonly tables: readonly Table[];
   readonly problems: readonly Problem[];
   readonly warnings: readonly string[];
@@ -202,7 +204,15 @@ export function parseFile(file: string, text: string, shell: Environment, chosen
     problems.push({ place: at(file, keyAt), message: `expected [[${name}]], one table for each ${name}${other}` });
     return [];
   });
-  return { set, defaultProject, variantProjects: [...variants.projects], tables, problems, warnings };
+  return {
+    set,
+    defaultProject,
+    variantProjects: [...variants.projects],
+    variables: environment,
+    tables,
+    problems,
+    warnings,
+  };
 }
 
 function programsOf(values: TableValues): readonly (readonly [string, ProgramValues])[] {

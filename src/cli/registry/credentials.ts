@@ -2,7 +2,7 @@
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
-import { omittable, parseJson } from "#base/json.ts";
+import { matchJson, omittable, parseJson } from "#base/json.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import { type Environment, homeDirectory } from "#config/paths.ts";
 import { askHelper, type RegistryCredentials } from "./credential-helper.ts";
@@ -13,6 +13,8 @@ export interface FoundCredentials {
   readonly credentials: RegistryCredentials | undefined;
   /** The file names this program for the credentials, and it was asked. */
   readonly helper: string | undefined;
+  /** DOCKER_AUTH_CONFIG is set, but was ignored. */
+  readonly isVariableInvalid?: boolean;
 }
 
 const text = omittable(z.string());
@@ -26,7 +28,7 @@ type AuthEntry = z.output<typeof entrySchema>;
 type AuthFile = z.output<typeof fileSchema>;
 
 /**
- * @param file given by the user; undefined: the usual places
+ * @param file given by the user; undefined: DOCKER_AUTH_CONFIG, and then the usual places
  * @throws BlixardError FILE_UNUSABLE if the file is invalid, or if the given one does not exist
  */
 export async function findCredentials(
@@ -34,14 +36,32 @@ export async function findCredentials(
   file: string | undefined,
   environment: Environment,
 ): Promise<FoundCredentials> {
-  let helper: string | undefined;
-  for (const path of file === undefined ? usualFiles(environment) : [file]) {
-    const content = await readAuthFile(path, file !== undefined);
-    const found = findEntry(content, image);
-    if (found !== undefined) return { credentials: found, helper: undefined };
-    helper ??= content.credHelpers?.[image.registry] ?? content.credsStore;
+  const variable = (file === undefined && environment["DOCKER_AUTH_CONFIG"]?.trim()) || "{}";
+  // Docker goes on without it too, and the image may be public.
+  const ofVariable = matchJson(fileSchema, variable);
+  const paths = file === undefined ? usualFiles(environment) : [file];
+  const readers = [async () => ofVariable ?? {}, ...paths.map((path) => () => readAuthFile(path, file !== undefined))];
+  let found: FoundCredentials = { credentials: undefined, helper: undefined };
+  for (const read of readers) {
+    const { credentials, helper } = await findInFile(await read(), image, environment);
+    found = { credentials, helper: credentials === undefined ? (found.helper ?? helper) : helper };
+    if (credentials !== undefined) break;
   }
-  return { credentials: helper ? await askHelper(helper, image.registry, environment) : undefined, helper };
+  return { ...found, isVariableInvalid: ofVariable === undefined };
+}
+
+/** As in Docker, a helper comes before an entry, which an earlier `docker login` may have left with an expired token. */
+async function findInFile(
+  content: AuthFile,
+  image: ContainerImageName,
+  environment: Environment,
+): Promise<FoundCredentials> {
+  const helpers = new Map(Object.entries(content.credHelpers ?? {}).map(([key, name]) => [normalizeKey(key), name]));
+  const own = helpers.get(normalizeKey(image.registry));
+  const helper = (own ?? content.credsStore) || undefined;
+  const credentials = helper === undefined ? undefined : await askHelper(helper, image.registry, environment);
+  // Podman ignores `credsStore`, and a file is often copied to a machine that lacks that program.
+  return { credentials: credentials ?? (own ? undefined : findEntry(content, image)), helper };
 }
 
 function usualFiles(environment: Environment): readonly string[] {
@@ -66,7 +86,7 @@ async function readAuthFile(path: string, isRequired: boolean): Promise<AuthFile
     throw unusable(isAbsent ? "the file does not exist" : toBlixardError(error).message);
   });
   // Docker accepts an empty file.
-  return json.trim() === "" ? {} : (parseJson(omittable(fileSchema), json, unusable) ?? {});
+  return json.trim() === "" ? {} : (parseJson(omittable(fileSchema), json.trim(), unusable) ?? {});
 }
 
 /** The most specific entry counts: podman stores credentials for a repository or a part of its path too. */

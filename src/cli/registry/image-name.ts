@@ -17,13 +17,18 @@ export function isContainerImageName(source: string): boolean {
   return source.startsWith(SCHEME);
 }
 
+/** Returns the name as Docker takes it. */
+export function withoutScheme(source: string): string {
+  return source.slice(SCHEME.length);
+}
+
 /**
  * `docker://nginx` is `docker.io/library/nginx:latest`. The first part is a registry if it has a dot or a port, or is
  * `localhost`. With a tag and a digest, the digest counts.
  * @throws BlixardError IMAGE_INVALID
  */
 export function parseContainerImageName(source: string): ContainerImageName {
-  const name = source.slice(SCHEME.length);
+  const name = withoutScheme(source);
   const [, path = "", tag = "latest", digest] = /^([^@]+?)(?::([^:/@]+))?(?:@(.+))?$/.exec(name) ?? [];
   const [first = "", ...rest] = path.split("/");
   const hasRegistry = rest.length > 0 && (/[.:]/.test(first) || first === "localhost");

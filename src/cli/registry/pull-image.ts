@@ -25,8 +25,8 @@ import {
 import { download, type DownloadedFile, type DownloadOptions } from "../download/download.ts";
 import { readText } from "../download/http-get.ts";
 import { withRetries } from "../download/retry.ts";
-import { parseContainerImageName } from "./image-name.ts";
-import { openRegistry, type RegistryClient, type RegistryOptions } from "./registry-client.ts";
+import { type ContainerImageName, parseContainerImageName } from "./image-name.ts";
+import { MissingInRegistry, openRegistry, type RegistryClient, type RegistryOptions } from "./registry-client.ts";
 
 export type PullOptions = DownloadOptions &
   Pick<RegistryOptions, "authFile" | "plainHttp"> & { readonly findStoredLayers?: FindStoredLayers | undefined };
@@ -102,8 +102,8 @@ export async function readRegistryConfig(
 
 async function findInRegistry(source: string, options: PullOptions) {
   const name = parseContainerImageName(source);
-  const { io, signal, authFile, plainHttp } = options;
-  const registry = await openRegistry(name, { environment: io.environment, signal, authFile, plainHttp });
+  const { signal } = options;
+  const registry = await openRegistryOf(name, options);
   const top = await withRetries(options, () => readManifest(registry, name.reference, signal));
   const image = await findOciImage(top.manifest, async ({ digest }) => {
     const read = () => readManifest(registry, `sha256:${sha256OfDigest(digest)}`, signal);
@@ -113,15 +113,45 @@ async function findInRegistry(source: string, options: PullOptions) {
   return { registry, digest: top.digest, image };
 }
 
-/** Asks only once, because nothing is lost without the answer. @throws like `pullContainerImage` */
-export async function findRegistryDigest(
-  source: string,
-  { io, signal, authFile, plainHttp }: PullOptions,
-): Promise<string> {
+/** Returns the digest at which a tag points. @throws like `pullContainerImage` */
+export async function findRegistryDigest(source: string, options: PullOptions): Promise<string> {
   const name = parseContainerImageName(source);
   if (name.reference.startsWith("sha256:")) return name.reference;
-  const registry = await openRegistry(name, { environment: io.environment, signal, authFile, plainHttp });
-  return (await readManifest(registry, name.reference, signal)).digest;
+  const registry = await openRegistryOf(name, options);
+  return withRetries(options, () => readDigest(registry, name.reference, options.signal));
+}
+
+/** Returns whether the image's repository has one of the digests. It asks only once. @throws like `pullContainerImage` */
+export async function registryHas(
+  source: string,
+  digests: ReadonlySet<string>,
+  options: PullOptions,
+): Promise<boolean> {
+  if (digests.size === 0) return false;
+  const registry = await openRegistryOf(parseContainerImageName(source), options);
+  for (const digest of digests) {
+    try {
+      await readDigest(registry, digest, options.signal);
+      return true;
+    } catch (error) {
+      if (!(error instanceof MissingInRegistry)) throw error;
+    }
+  }
+  return false;
+}
+
+function openRegistryOf(
+  name: ContainerImageName,
+  { io, signal, authFile, plainHttp }: PullOptions,
+): Promise<RegistryClient> {
+  return openRegistry(name, { environment: io.environment, signal, authFile, plainHttp });
+}
+
+/** Docker Hub counts each GET of a manifest against its limit of pulls, but no HEAD. */
+async function readDigest(registry: RegistryClient, reference: string, signal: AbortSignal): Promise<string> {
+  const headers = await registry.head(`manifests/${reference}`, { accept: MANIFEST_TYPES.join(", ") });
+  const digest = String(headers?.["docker-content-digest"]);
+  return /^sha256:[0-9a-f]{64}$/.test(digest) ? digest : (await readManifest(registry, reference, signal)).digest;
 }
 
 async function readManifest(registry: RegistryClient, reference: string, signal: AbortSignal) {

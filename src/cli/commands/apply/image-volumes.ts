@@ -13,7 +13,7 @@ import type { LoadedFiles } from "../../file/read-file.ts";
 import { isContainerImageName } from "../../registry/image-name.ts";
 import { readRegistryConfig } from "../../registry/pull-image.ts";
 import { openSavedImage } from "../../registry/saved-image.ts";
-import { CONCURRENT_IMAGES, listImages } from "./pin-sources.ts";
+import { CONCURRENT_IMAGES, listDeclaredSources, lookUpOptions, needsChoice } from "./declared-sources.ts";
 import { inFile } from "./provide-images.ts";
 
 /** It comes after `pinSources`. @throws ConfigError; BlixardError with the place in the file */
@@ -22,36 +22,27 @@ export async function addImageVolumes<Files extends LoadedFiles>(
   files: Files,
   verb: "apply" | "diff",
 ): Promise<Files> {
-  const images = files.tables.flatMap(({ declaration, values }, index) => {
-    const { content } = declaration;
-    return content.case === "image" ? { declaration, source: content.value, index, isBuilt: "build" in values } : [];
-  });
+  const images = await listDeclaredSources(context, files);
   // `x-blixard` may declare other images, which no service can use.
-  const ofServices = images.filter(({ source, isBuilt }) => isBuilt || isContainerImageName(source.disk));
-  const lists = new Map<string, Promise<readonly Image[]>>();
+  const ofServices = images.filter((image) => needsChoice(image) || isContainerImageName(image.source.disk));
   const folders = new Map<string, readonly string[]>();
-  await forEachConcurrently(
-    ofServices,
-    CONCURRENT_IMAGES,
-    async ({ declaration: { name, project }, source, index }) => {
-      const stored = await lists.getOrInsertComputed(project, () => listImages(context, project));
-      const image = stored.find((each) => each.name === name);
-      try {
-        folders.set(name, knownVolumesOf(image, source) ?? (await readVolumes(context, source)));
-      } catch (error) {
-        context.signal.throwIfAborted();
-        if (verb === "apply") throw inFile(files, index, error);
-        const { message } = toBlixardError(error);
-        await context.printer.warn(
-          `image ${name} was not read, so the plan lacks volumes that it may declare: ${message}`,
-        );
-      }
-    },
-  );
+  await forEachConcurrently(ofServices, CONCURRENT_IMAGES, async ({ table, source, index, stored }) => {
+    const { name } = table.declaration;
+    try {
+      folders.set(name, knownVolumesOf(stored, source) ?? (await readVolumes(context, source)));
+    } catch (error) {
+      context.signal.throwIfAborted();
+      if (verb === "apply") throw inFile(files, index, error);
+      const { message } = toBlixardError(error);
+      await context.printer.warn(
+        `image ${name} was not read, so the plan lacks volumes that it may declare: ${message}`,
+      );
+    }
+  });
   if (files.withImageVolumes === undefined || folders.values().every(({ length }) => length === 0)) return files;
   const next = await files.withImageVolumes(folders);
   // The images are the same, and by now they are built and have their digests.
-  const pinned = new Map(images.map(({ declaration }) => [declaration.name, declaration]));
+  const pinned = new Map(images.map(({ table: { declaration } }) => [declaration.name, declaration]));
   const tables = next.tables.map((table) => {
     const { content, name } = table.declaration;
     return content.case === "image" ? { ...table, declaration: pinned.get(name) ?? table.declaration } : table;
@@ -59,7 +50,7 @@ export async function addImageVolumes<Files extends LoadedFiles>(
   return { ...files, ...next, tables };
 }
 
-/** So a file whose images the cluster has can be applied while their registry is away. */
+/** So the registry is not asked again, and a pinned image can be applied while its registry is away. */
 function knownVolumesOf(image: Image | undefined, { digest, disk }: ImageSource): readonly string[] | undefined {
   if (image === undefined || (digest === "" ? image.source?.disk !== disk : image.source?.digest !== digest))
     return undefined;
@@ -67,8 +58,8 @@ function knownVolumesOf(image: Image | undefined, { digest, disk }: ImageSource)
 }
 
 /** Gives the source its digest, because a tag may move before the import. */
-async function readVolumes({ io, signal }: CommandContext, source: ImageSource): Promise<readonly string[]> {
-  const options = { io, signal, authFile: undefined, plainHttp: source.plainHttp, onProgress: () => undefined };
+async function readVolumes(context: CommandContext, source: ImageSource): Promise<readonly string[]> {
+  const options = lookUpOptions(context, source);
   const { config, digest } = isContainerImageName(source.disk)
     ? await readRegistryConfig(source.disk, options)
     : await openSavedImage(source.disk, undefined, options);

@@ -7,9 +7,11 @@ import { unescape } from "node:querystring";
 import { DiskFirmware as DiskFirmwareEnum, ImageFileRole } from "#gen/api/blixard/v1/image_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { DiskFirmware } from "#model/image/image.ts";
+import { withoutCredentials } from "#model/image/image-source.ts";
 import { findChecksum } from "../../download/checksum-list.ts";
 import { download } from "../../download/download.ts";
 import { displayUrl, httpGetText } from "../../download/http-get.ts";
+import { findKnownDigest, rememberDigest } from "../../download/known-digests.ts";
 import { withRetries } from "../../download/retry.ts";
 import { readUnchangingFile } from "../../registry/container-archive.ts";
 import { isContainerImageName } from "../../registry/image-name.ts";
@@ -30,6 +32,8 @@ interface FoundFile {
   readonly digest?: string;
   /** The file that it comes from. A part of an archive may be all that is sent. */
   readonly whole?: Pick<FoundFile, "read">;
+  /** A download is told its digest, so that the next comparison can do without it. */
+  readonly onDigest?: (digest: string) => Promise<void>;
   /** Deletes a download that is no longer needed. */
   readonly remove?: () => Promise<void>;
   readonly close?: () => Promise<void>;
@@ -122,11 +126,13 @@ export async function digestOfFiles(
 ): Promise<string> {
   const digests: string[] = [];
   for (const file of files) {
-    digests.push(file.digest ?? `sha256:${file.isStored === true ? file.sha256 : await sha256Of(file, signal)}`);
+    const own = file.digest ?? `sha256:${file.isStored === true ? file.sha256 : await sha256Of(file, signal)}`;
+    await file.onDigest?.(own);
+    digests.push(own);
   }
   const digest = joinDigests(digests);
   if (expected === "" || expected === digest || files.every(({ whole }) => whole === undefined)) return digest;
-  const published = files.map(({ whole, digest: _id, ...file }) => ({ ...file, ...whole }));
+  const published = files.map(({ whole, digest: _id, onDigest: _onDigest, ...file }) => ({ ...file, ...whole }));
   return (await digestOfFiles(published, signal)) === expected ? expected : digest;
 }
 
@@ -135,24 +141,61 @@ export function joinDigests(digests: readonly string[]): string {
   return digests.length === 1 ? text : `sha256:${createHash("sha256").update(text).digest("hex")}`;
 }
 
+export interface Comparison {
+  /** That of the cluster's version. */
+  readonly digest: string;
+  /** It may be the checksum of a container image's whole archive. */
+  readonly mayBeOfArchive: boolean;
+  readonly onDownload: (address: string) => Promise<void>;
+}
+
 /**
- * Returns the digest of the sources without importing them, or undefined if that would need a download.
- * @param expected as for `digestOfFiles`
+ * Returns the digest of the sources without importing them. A file on the web is downloaded, unless its server says that
+ * it is still the one that the cluster has.
+ * @param sources the kernel, the initrd and the disk, as far as the image has them
  * @throws like `findDisk`
  */
 export async function findSourceDigest(
-  { kernel, initrd, disk }: Pick<ImageToSend, "kernel" | "initrd" | "disk">,
+  sources: readonly string[],
   options: PullOptions,
-  expected?: string,
-): Promise<string | undefined> {
-  const sources = [kernel, initrd, disk].filter((source) => source !== undefined);
-  if (sources.length === 0 || sources.some((source) => /^https?:\/\//i.test(source))) return undefined;
+  { digest: stored, mayBeOfArchive, onDownload }: Comparison,
+): Promise<string> {
+  const digestOf = (files: readonly FoundFile[]) => digestOfFiles(files, options.signal, mayBeOfArchive ? stored : "");
+  const known = new Map<string, FoundFile>();
+  for (const source of sources) {
+    const url = isContainerImageName(source) ? undefined : parseWebAddress(source);
+    if (url === undefined && !isContainerImageName(source)) known.set(source, await findLocalFile(source, options));
+    else {
+      const digest =
+        url === undefined ? await findRegistryDigest(source, options) : await findKnownDigest(url, options);
+      if (digest !== undefined) known.set(source, { ...NOT_DOWNLOADED, digest });
+    }
+  }
+  const found = sources.flatMap((source) => known.get(source) ?? []);
+  const quick = found.length === sources.length ? await digestOf(found) : undefined;
+  if (quick !== undefined && (quick === stored || !sources.some(isWebAddress))) return quick;
+
   const files: FoundFile[] = [];
   for (const source of sources) {
-    const digest = isContainerImageName(source) ? await findRegistryDigest(source, options) : undefined;
-    files.push(digest === undefined ? await findLocalFile(source, options) : { ...NOT_DOWNLOADED, digest });
+    if (isWebAddress(source)) await onDownload(withoutCredentials(source));
+    files.push((isWebAddress(source) ? undefined : known.get(source)) ?? (await findFile(source, options)));
   }
-  return digestOfFiles(files, options.signal, expected);
+  const digest = await digestOf(files);
+  // New content stays in the cache, where its import finds it.
+  if (digest === stored) for (const file of files) await file.remove?.();
+  return digest;
+}
+
+export function isWebAddress(source: string): boolean {
+  return /^https?:\/\//i.test(source);
+}
+
+/** Returns whether all are paths at which this machine has nothing. */
+export async function areAllMissing(sources: readonly string[]): Promise<boolean> {
+  for (const source of sources) {
+    if (source.includes("://") || (await stat(parseLocalSource(source).path, { throwIfNoEntry: false }))) return false;
+  }
+  return true;
 }
 
 const NOT_DOWNLOADED: FoundFile = { sizeBytes: 0, isContainerImage: true, async *read() {} };
@@ -185,8 +228,10 @@ async function findFile(source: string, options: PullOptions): Promise<FoundFile
   const url = parseWebAddress(source);
   if (url === undefined) return findLocalFile(source, options);
   const downloaded = await download(url, options);
+  const { version } = downloaded;
   return {
     ...(await describeFile(downloaded.path, downloaded.sizeBytes, undefined, options)),
+    ...(version !== undefined && { onDigest: (digest) => rememberDigest(url, { version, digest }, options) }),
     remove: () => downloaded.remove(),
   };
 }

@@ -24,6 +24,7 @@ import {
   pairs,
   path,
   pathOrAddress,
+  pullPolicy,
   replaced,
   section,
   type Shape,
@@ -87,6 +88,7 @@ export const serviceSettingKeys: Keys = {
     mapOf(choice("files", "volume")),
     "Says for the path of a mounted folder whether it is `files` that each apply sends, or a `volume` with data.",
   ),
+  plain_http: used(flag, "Use HTTP instead of HTTPS for the registry of its image."),
   job: used(flag, "Whether the service runs until it ends, or keeps running."),
   schedule: used(text, "Makes the service a job that runs at these times, such as `0 3 * * *`."),
 };
@@ -214,7 +216,8 @@ const limit = shortOrLong(section({ soft: used(integer), hard: used(integer) }),
 );
 
 export const serviceKeys: Keys = {
-  image: used(text, "An `[[image]]` from the registry. A tag that has moved is released by the next apply."),
+  image: used(text, "An `[[image]]`. A tag that has moved is released by the next apply. See [Images](#images)."),
+  pull_policy: used(pullPolicy, "See [Images](#images)."),
   build: nested(buildKeys, "An `[[image]]` that `apply` and `diff` build.", (keys) => abbreviated("context", keys)),
   command: used(command),
   entrypoint: used(command),
@@ -285,7 +288,7 @@ export const serviceKeys: Keys = {
   ...ignored("The program has no terminal and no input. Use `blixard vm exec`.", "tty", "stdin_open"),
   ...ignored("A guest resolves names as its node does.", "dns", "dns_opt", "dns_search", "domainname"),
   ...ignored(OWN_NETWORK, "mac_address", "external_links"),
-  ...ignored("Each apply asks the registry where the tag points.", "pull_policy", "pull_refresh_after"),
+  ...ignored("Each apply asks the registry where the tag points.", "pull_refresh_after"),
   ...ignored("The program has the groups and the umask of its user in the image.", "group_add", "umask"),
   ...ignored("It is for `docker compose watch`.", "develop"),
   ...ignored(

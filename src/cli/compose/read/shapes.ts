@@ -96,6 +96,12 @@ export function choice(...words: readonly string[]): Shape {
   return converted(words.join(" or "), (given) => words.find((word) => word === given));
 }
 
+export const pullPolicy = converted(
+  "always, never, missing, build, daily, weekly or every_12h",
+  (given) =>
+    /^(?:always|never|build|missing|if_not_present|refresh|daily|weekly|every_(?:\d+[wdhms])+)$/.exec(given)?.[0],
+);
+
 const octal = converted("a mode such as 0440", (given) => /^(?:0o?)?([0-7]{1,4})$/.exec(given)?.[1]);
 /** In octal digits. YAML has already made a number of `0440`. */
 export const mode: Shape = (node, origin, reading) =>

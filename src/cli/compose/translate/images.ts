@@ -1,5 +1,6 @@
-/** Declares the image of each service: from a registry, or from a build. */
+/** Declares the image of each service: from a registry, from a build, or from either. */
 import { messageWithHint } from "#base/errors.ts";
+import { pullPolicies, type PullPolicy } from "../../file/file-build.ts";
 import { parseContainerImageName } from "../../registry/image-name.ts";
 import { isAddress, resolvePath } from "../read/shapes.ts";
 import { entriesOf, flagOf, textOf, type Value, valueAt } from "../read/value.ts";
@@ -21,17 +22,23 @@ export function declareImages(translation: Translation, services: readonly Servi
   for (const service of services) {
     const build = valueAt(service.value, "build");
     if (build?.entries === undefined) continue;
-    const name = builds.getOrInsertComputed(contentOf(build), () => {
+    const image = withTag(textOf(service.value, "image"));
+    const policy = policyOf(service);
+    // Where the image is only built, its name is often made of variables that nobody has set.
+    const mayBePulled = policy !== "never" && policy !== "build" && problemOfName(image) === undefined;
+    const name = builds.getOrInsertComputed(JSON.stringify([contentOf(build), mayBePulled && image]), () => {
       const own = objectName(prefix, service.name, "build");
-      describeBuild(translation, build, translation.declare("image", own, build).child("build"));
+      const table = translation.declare("image", own, build);
+      if (mayBePulled) describeSource([service], table);
+      describeBuild(translation, build, table.child("build"));
       return own;
     });
     names.set(service, name);
-    tagged.getOrInsert(withTag(textOf(service.value, "image")), name);
+    tagged.getOrInsert(image, name);
   }
   const pulled = services.filter((service) => !names.has(service));
-  const images = new Set(pulled.map(({ value }) => withTag(textOf(value, "image"))));
-  const byShortName = Map.groupBy(images, shortNameOf);
+  const users = Map.groupBy(pulled, ({ value }) => withTag(textOf(value, "image")));
+  const byShortName = Map.groupBy(users.keys(), shortNameOf);
   for (const service of pulled) {
     const origin = valueAt(service.value, "image") ?? service.value;
     const image = withTag(textOf(origin));
@@ -46,17 +53,43 @@ export function declareImages(translation: Translation, services: readonly Servi
         shortName,
         ...((byShortName.get(shortName)?.length ?? 0) > 1 ? [service.name] : []),
       );
-      try {
-        parseContainerImageName(`docker://${image}`);
-        translation.declare("image", own, origin).set("source", `docker://${textOf(origin)}`);
-      } catch (error) {
-        report.refuse(origin, messageWithHint(error).replaceAll("docker://", ""));
-      }
+      const problem = problemOfName(image);
+      if (problem === undefined) describeSource(users.get(image) ?? [], translation.declare("image", own, origin));
+      else report.refuse(origin, problem);
       return own;
     });
     names.set(service, name);
   }
   return names;
+}
+
+function problemOfName(image: string): string | undefined {
+  try {
+    parseContainerImageName(`docker://${image}`);
+    return undefined;
+  } catch (error) {
+    return messageWithHint(error).replaceAll("docker://", "");
+  }
+}
+
+/** Each apply asks the registry anyway, so `daily` and the like mean `always`. */
+function policyOf({ value }: Service): PullPolicy {
+  const given = textOf(value, "pull_policy");
+  if (given === "") return "newer";
+  return given === "if_not_present" ? "missing" : (pullPolicies.find((policy) => policy === given) ?? "always");
+}
+
+/** As in Compose, an image is pulled if one of its services asks for that. @param users they name the same image */
+function describeSource(users: readonly Service[], table: Table): void {
+  const origin = valueAt(users[0]?.value, "image");
+  const policies = users.map(policyOf);
+  table.set("source", `docker://${textOf(origin)}`, origin);
+  table.set(
+    "pull_policy",
+    pullPolicies.find((policy) => policies.includes(policy)),
+    origin,
+  );
+  if (users.some(({ settings }) => flagOf(settings, "plain_http"))) table.set("plain_http", true, origin);
 }
 
 function withTag(image: string): string {

@@ -109,6 +109,10 @@ export function restartsAlways(value: Value): boolean {
   return ["always", "unless-stopped", "any"].includes(restartOf(value));
 }
 
+export function restartsOnFailure(value: Value): boolean {
+  return restartOf(value).startsWith("on-failure");
+}
+
 /** @param hasRestarts some service of the project always restarts, so one that does not is meant to differ */
 function lifetimeOf(value: Value, awaited: ReadonlySet<Condition>, hasRestarts: boolean): Service["lifetime"] {
   const hasCheck = itemsOf(value, "healthcheck", "test").length > 1 && flagOf(value, "healthcheck", "disable") !== true;

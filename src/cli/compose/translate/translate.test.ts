@@ -41,8 +41,8 @@ test("services become groups, VMs, programs and jobs, in their order", () => {
   });
   assert.deepEqual(project.all("image"), [
     { name: "shop-web-build", build: { context: "." } },
-    { name: "shop-nginx", source: "docker://nginx" },
-    { name: "shop-postgres", source: "docker://postgres:17" },
+    { name: "shop-nginx", source: "docker://nginx", pull_policy: "newer" },
+    { name: "shop-postgres", source: "docker://postgres:17", pull_policy: "newer" },
   ]);
 });
 
@@ -69,11 +69,41 @@ test("a service that may end by itself is no group, and not the main program of 
       "web: { image: a, restart: always, volumes: [./v:/v] }",
       "bucket: { image: a, command: make-bucket }",
       "seed: { image: a, restart: 'no' }",
-      "worker: { image: a, command: work, restart: on-failure }",
+      "migrate: { image: a, command: migrate, restart: 'on-failure:3' }",
+      "index: { image: a, deploy: { restart_policy: { condition: on-failure } } }",
+      "api: { image: a, restart: on-failure, expose: [80] }",
+      "worker: { image: a, restart: on-failure, x-blixard: { min: 1, max: 3, cpu_target: 60 } }",
     ),
   );
-  assert.deepEqual(namesOf(project.all("vm")), ["shop-web", "shop-bucket", "shop-seed"]);
-  assert.deepEqual(namesOf(project.all("group")), ["shop-worker"]);
+  assert.deepEqual(namesOf(project.all("vm")), ["shop-web", "shop-bucket", "shop-seed", "shop-migrate", "shop-index"]);
+  assert.deepEqual(namesOf(project.all("group")), ["shop-api", "shop-worker"]);
+});
+
+test("restart: on-failure does not change after which service a VM with data is named", () => {
+  const first = "first: { image: a, restart: on-failure, volumes: [./v:/v] }";
+  const project = convertProject(services(first, "second: { image: a, volumes: [./v:/v] }"));
+  assert.deepEqual(namesOf(project.all("vm")), ["shop-first"]);
+});
+
+test("pull_policy decides whether an image has a source, a build or both", () => {
+  const project = convertProject(
+    services(
+      "a: { image: 'acme/a:1', build: . }",
+      "b: { image: acme/b, build: ., pull_policy: build }",
+      "c: { image: '/c', build: . }",
+      "d: { image: acme/d, pull_policy: never }",
+      "e: { image: acme/e, pull_policy: if_not_present, x-blixard: { plain_http: true } }",
+      "f: { image: acme/e, pull_policy: every_12h }",
+    ),
+  );
+  const build = { context: "." };
+  assert.deepEqual(project.all("image"), [
+    { name: "shop-a-build", source: "docker://acme/a:1", pull_policy: "newer", build },
+    { name: "shop-b-build", build },
+    { name: "shop-d", source: "docker://acme/d", pull_policy: "never" },
+    { name: "shop-e", source: "docker://acme/e", pull_policy: "always", plain_http: true },
+  ]);
+  assert.match(problemsOfProject(services("a: { image: a, pull_policy: nevr }")).join(), /expected always, never/);
 });
 
 test("a folder is sent as files only if nothing can write to it, whatever this machine has in it", () => {

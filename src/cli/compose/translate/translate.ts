@@ -21,7 +21,7 @@ import {
   SERVICE_LABEL,
 } from "./ports.ts";
 import { addCheck, addProgram, wholeMebibytes } from "./programs.ts";
-import { type Condition, readServices, restartsAlways, type Service } from "./services.ts";
+import { type Condition, readServices, restartsAlways, restartsOnFailure, type Service } from "./services.ts";
 import { type Line, Table } from "./tables.ts";
 import type { Translation } from "./translation.ts";
 import { addGrants, addVariables } from "./variables.ts";
@@ -102,9 +102,7 @@ function declareMachine(translation: Translation, machine: Machine, plans: Plans
   const ports = publishedPortsOf(translation, machine);
   // Only a single VM can be tied to the machine that has an address.
   const isTied = ports.some(({ hostAddress }) => !isOnEveryMachine(hostAddress));
-  // A group would start a program again that has completed, and a job would wait for one that lasts. A VM suits both.
-  const mayEnd = main.lifetime === "may end" && main.count === undefined;
-  const kind = isJob ? "job" : hasVolumes || isTied || mayEnd ? "vm" : "group";
+  const kind = isJob ? "job" : hasVolumes || isTied || staysStopped(translation, machine) ? "vm" : "group";
   const table = translation.declare(kind, name, main.value);
   const after = plans.order.get(machine);
   table.set("image", plans.images.get(main), valueAt(main.value, "image"));
@@ -135,6 +133,29 @@ function declareMachine(translation: Translation, machine: Machine, plans: Plans
     declareBackup(translation, objectName(prefix, service), `${SERVICE_LABEL}=${name}`, backup);
   }
   return { machine, table, networks, hasClients: hasRoutes || ports.length > 0 };
+}
+
+/** A group would start a program again that has completed, and a job would wait for one that lasts. A VM suits both. */
+function staysStopped({ options, report, optionalVms }: Translation, { name, services }: Machine): boolean {
+  const [{ value, lifetime, count }] = services;
+  if (count !== undefined) return false;
+  if (lifetime !== "unknown" || !restartsOnFailure(value)) return lifetime === "may end";
+  if (services.some(({ settings }) => entriesOf(settings).some(([key]) => isOnlyForGroups(key)))) return false;
+  if (options.keptGroups?.has(name) !== true) {
+    optionalVms.add(name);
+    return true;
+  }
+  report.note(
+    valueAt(value, "restart") ?? value,
+    `the group ${name} starts its program again also when that has completed. --prune replaces it with a VM, which stays stopped. To keep the group, set x-blixard.job: false`,
+  );
+  return false;
+}
+
+function isOnlyForGroups(key: string): boolean {
+  const has = (kind: Kind): boolean =>
+    tableFormats.some((format) => format.kind === kind && format.keys.some(({ name }) => name === key));
+  return has("group") && !has("vm");
 }
 
 function publishedPortsOf(translation: Translation, { services }: Machine): readonly Port[] {
@@ -288,9 +309,7 @@ function addPrograms(
 
 /** The user may not know of the volume, if it comes from the image. */
 function refuseKeysOfGroups({ report }: Translation, keys: readonly (readonly [string, Value])[], path: string): void {
-  const has = (kind: Kind, key: string): boolean =>
-    tableFormats.some((format) => format.kind === kind && format.keys.some(({ name }) => name === key));
-  for (const [, value] of keys.filter(([key]) => has("group", key) && !has("vm", key))) {
+  for (const [, value] of keys.filter(([key]) => isOnlyForGroups(key))) {
     const advice = "Remove the key, or put the folder under tmpfs.";
     report.refuse(value, `only a group has this key, and a service with data in ${path} is a single VM. ${advice}`);
   }

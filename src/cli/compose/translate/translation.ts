@@ -17,6 +17,8 @@ export interface TranslationOptions {
   readonly reachesLan: boolean;
   /** The folders that each `[[image]]` declares with `VOLUME`. Only a command that reads the images knows them. */
   readonly imageVolumes?: ReadonlyMap<string, readonly string[]> | undefined;
+  /** The cluster has these `optionalVms` as groups, which stay. */
+  readonly keptGroups?: ReadonlySet<string> | undefined;
 }
 
 export class Translation {
@@ -28,6 +30,8 @@ export class Translation {
   readonly settings: Value | undefined;
   /** The TOML names these besides the project's variables. */
   readonly madeVariables = new Map<string, string>();
+  /** These VMs would be groups without `restart: on-failure`. */
+  readonly optionalVms = new Set<string>();
   readonly #tables = new Map<string, { readonly kind: string; readonly identity: string; readonly table: Table }>();
 
   constructor(project: Project, report: Report, options: TranslationOptions) {
