@@ -61,7 +61,7 @@ export async function openScene(
         ? `volumes: ["data${index}:/data"]`
         : `expose: [80], depends_on: [s${index - (index % SERVICES_PER_DATABASE)}], x-blixard: { route: { host: s${index}.example.com, https: false } }`;
       const environment = `{ VERSION: "${index === 1 ? version : 0}", URL: "postgres://shop@s0" }`;
-      return `  s${index}: { image: "${images[index % images.length]}", restart: always, environment: ${environment}, ${own} }`;
+      return `  s${index}: { image: "${images[index % images.length]}", pull_policy: always, restart: always, environment: ${environment}, ${own} }`;
     });
     const volumes = databases.map((index) => `  data${index}: { x-blixard: { size: 64MiB } }`);
     await writeFile(compose, ["name: shop", "services:", ...text, "volumes:", ...volumes].join("\n"));

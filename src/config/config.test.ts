@@ -86,6 +86,7 @@ test("metrics are sent as deltas to a Datadog agent and as totals to others, unl
   const temporalityOf = (text: string, environment = {}): unknown =>
     load(text, { environment }).config.destinations.metrics[0]?.temporality;
   assert.equal(temporalityOf(guide.datadog), "delta");
+  assert.equal(temporalityOf('[observability.tracing]\notlp_endpoint = "https://otlp.datadoghq.eu"\n'), "delta");
   assert.equal(temporalityOf(guide.grafanaCloud), "cumulative");
   assert.equal(temporalityOf(guide.quickSetup), "cumulative");
   assert.equal(temporalityOf(`${guide.datadog}[observability.metrics]\ntemporality = "cumulative"\n`), "cumulative");

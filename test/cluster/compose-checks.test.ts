@@ -13,6 +13,7 @@ import { withCluster } from "./support/test-cluster.ts";
 const fileOf = (image: string, version: string, versionOfWeb: string): string => `name: shop
 x-service: &service
   image: ${image}
+  pull_policy: always
   x-blixard: { memory: 128MiB, ready_patience: 10s, boot_timeout: 60s }
 services:
   wrong:
@@ -35,6 +36,7 @@ services:
     environment: { VERSION: ${versionOfWeb} }
   seed:
     image: ${image}
+    pull_policy: always
     command: sh -c 'sleep 3; echo seed >>/shared/order'
     volumes: [shared:/shared]
 volumes:

@@ -23,10 +23,12 @@ const shopOf = (image: string): string => `name: shop
 services:
   proxy:
     image: ${image}
+    pull_policy: always
     command: sh -c 'mkdir /www; echo 1 tea >/www/orders; exec httpd -f -p 80 -h /www'
     expose: [80]
   db:
     image: ${image}
+    pull_policy: always
     command: sh -c 'exec sleep 1000000'
     restart: always
     volumes: [data:/data]
