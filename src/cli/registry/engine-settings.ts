@@ -76,7 +76,7 @@ export async function readCertificates(host: string, environment: Environment): 
   const own = join("certs.d", process.platform === "win32" ? host.replaceAll(":", "") : host);
   const paths: string[] = [];
   for (const folder of [...engineFolders(environment), ...podman].map((each) => join(each, own)))
-    paths.push(...(await readdir(folder).catch(() => [])).toSorted().map((name) => join(folder, name)));
+    paths.push(...(await readdir(folder).catch((): string[] => [])).toSorted().map((name) => join(folder, name)));
   const read = (path: string): Promise<string> =>
     readFile(path, "utf8").catch((error: unknown) => Promise.reject(unusable(path, messageOf(error))));
   const client = paths.find((path) => path.endsWith(".cert"));
