@@ -148,6 +148,8 @@ test("an apply imports a source with new content, and gives the new version to w
   const withoutSource = await scene.diff(file);
   assert.equal(withoutSource.exitCode, 0);
   assert.match(withoutSource.errors, /image shop stays as it is, because this machine lacks .*shop.tar/);
+  await scene.write("kernel", Buffer.concat([kernel, Buffer.from("2")]));
+  assert.match(await refused(scene, file), /it is unknown whether the source has changed: .*shop.tar cannot be read/);
   await scene.write("shop.tar", "");
   assert.match(await refused(scene, file), /it is unknown whether the source has changed: .*shop.tar is empty/);
 });

@@ -6,7 +6,7 @@ import { ImageFileRole } from "#gen/api/blixard/v1/image_pb.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import type { CommandContext } from "../../context.ts";
 import type { LoadedFiles } from "../../file/read-file.ts";
-import { areAllMissing, findSourceDigest, isWebAddress } from "../image/image-source.ts";
+import { findDispensableFiles, findSourceDigest, isWebAddress } from "../image/image-source.ts";
 import {
   CONCURRENT_IMAGES,
   type DeclaredSource,
@@ -46,12 +46,13 @@ async function readDigest(context: CommandContext, image: DeclaredSource): Promi
   const { name } = image.table.declaration;
   const sources = sourcesOf(image);
   if (sources.length === 0) return "";
-  // A checkout need not have the files of an image that was imported elsewhere.
-  if (await areAllMissing(sources)) {
-    await context.printer.warn(`image ${name} stays as it is, because this machine lacks ${sources.join(" and ")}`);
+  const options = lookUpOptions(context, image.source);
+  const missing = await findDispensableFiles(sources, image.stored?.files.map(({ sha256 }) => sha256) ?? [], options);
+  if (missing.length > 0) {
+    await context.printer.warn(`image ${name} stays as it is, because this machine lacks ${missing.join(" and ")}`);
     return "";
   }
-  return findSourceDigest(sources, lookUpOptions(context, image.source), {
+  return findSourceDigest(sources, options, {
     digest: image.stored?.source?.digest ?? "",
     // Blixard 0.1.0 has recorded the checksum of a container image's whole archive.
     mayBeOfArchive: image.stored?.files.every(({ role }) => role !== ImageFileRole.LAYERS) === true,

@@ -1,6 +1,6 @@
 /** Finds the files of an import on this machine, or downloads them to it. */
 import { createHash } from "node:crypto";
-import { existsSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { open, stat } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { unescape } from "node:querystring";
@@ -190,12 +190,23 @@ export function isWebAddress(source: string): boolean {
   return /^https?:\/\//i.test(source);
 }
 
-/** Returns whether all are paths at which this machine has nothing. */
-export async function areAllMissing(sources: readonly string[]): Promise<boolean> {
-  for (const source of sources) {
-    if (source.includes("://") || (await stat(parseLocalSource(source).path, { throwIfNoEntry: false }))) return false;
-  }
-  return true;
+/**
+ * A checkout need not have the files of an image that was imported elsewhere. Returns the missing ones, or none if another
+ * source may have changed.
+ * @param checksums of the files that the cluster has for the image
+ */
+export async function findDispensableFiles(
+  sources: readonly string[],
+  checksums: readonly string[],
+  options: SavedImageOptions,
+): Promise<readonly string[]> {
+  if (sources.some((source) => source.includes("://"))) return [];
+  const isMissing = (source: string): boolean => !statSync(parseLocalSource(source).path, { throwIfNoEntry: false });
+  const missing = sources.filter(isMissing);
+  if (missing.length === 0) return [];
+  for (const source of sources.filter((each) => !missing.includes(each)))
+    if (!checksums.includes(await sha256Of(await findLocalFile(source, options), options.signal))) return [];
+  return missing;
 }
 
 const NOT_DOWNLOADED: FoundFile = { sizeBytes: 0, isContainerImage: true, async *read() {} };
