@@ -1,6 +1,6 @@
 /** Updates the state of a VM when its guest ends. The restart policy decides what follows. Pure. */
 import type { Moment } from "#base/clock.ts";
-import { judgeReboot, planRestart } from "#model/vm/restart-policy.ts";
+import { judgeCleanExit, judgeReboot, planRestart } from "#model/vm/restart-policy.ts";
 import { describeExit, exitMeanings, isCleanExit, isPlannedExit, type VmExit } from "#model/vm/vm-exit.ts";
 import type { VmAssignment, VmCompletion, VmState } from "#model/vm/vm.ts";
 import { enterState, type MachineObservation, type VmObservation } from "./vm-observation.ts";
@@ -25,8 +25,10 @@ export function guestEnded(
   // Only the node knows how the check has failed.
   const check = reported.cause === "liveness_failed" ? observed.machine?.liveness : undefined;
   const hang = check && { detail: check.message || reported.detail, hangTimeMs: check.changeTimeMs };
-  const { exit, consecutiveReboots } = judgeReboot({ ...reported, ...hang }, history);
-  const plan = planRestart({ policy: assignment.spec.restartPolicy, exit, history });
+  const policy = assignment.spec.restartPolicy;
+  const judged = judgeCleanExit({ policy, exit: { ...reported, ...hang }, history });
+  const { exit, consecutiveReboots } = judgeReboot(judged, history);
+  const plan = planRestart({ policy, exit, history });
   const generation = observed.observedGeneration;
   const ended: VmObservation = {
     ...observed,
@@ -101,6 +103,6 @@ export function endedAt(exit: VmExit, now: Moment): number {
 }
 
 function stateBeforeRestart(exit: VmExit): VmState {
-  if (exit.cause === "reboot" || isPlannedExit(exit)) return "preparing";
+  if (exit.cause === "reboot" || exit.routine === true || isPlannedExit(exit)) return "preparing";
   return isCleanExit(exit) ? "stopped" : "failed";
 }

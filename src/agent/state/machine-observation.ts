@@ -15,8 +15,9 @@ export function launchBegan(
   nowMs: number,
 ): VmObservation {
   const isReboot = byItself && observed.lastExit?.cause === "reboot";
-  const isPlanned = observed.lastExit !== undefined && isPlannedExit(observed.lastExit);
-  const [reason, message] = whyLaunched(byItself, observed.lastExit);
+  const { lastExit } = observed;
+  const isPlanned = lastExit !== undefined && (lastExit.routine === true || isPlannedExit(lastExit));
+  const [reason, message] = whyLaunched(byItself, lastExit);
   return {
     ...enterState(acknowledge(observed, assignment), "preparing", reason, message, nowMs),
     observedRestartGeneration: assignment.restartGeneration,

@@ -43,12 +43,15 @@ export function followMember(earlier: Member | undefined, vm: Vm, standing: Stan
   const hasMoved = (earlier && nodeOf(earlier)) !== undefined && earlier?.vm.placement?.epoch !== vm.placement?.epoch;
   const getsRoom = earlier?.phase === "unplaced" && phase !== "unplaced";
   const isQuiet = same?.vm.status.programFailures?.[0]?.timeMs === vm.status.programFailures?.[0]?.timeMs;
+  // A worker may never run for `PROVING_MS` in one piece. That its last guest has done its work is proof enough.
+  const resumesWork = phase === "serving" && vm.status.lastExit?.routine === true && same?.hasServed !== true;
+  const firstPhaseMs = resumesWork ? PROVING_MS : 0;
   return {
     vm,
     version: vm.intent.owner?.version ?? 0,
     phase,
     problem: standing.problem,
-    phaseMs: same?.phase === phase ? same.phaseMs + elapsedMs : 0,
+    phaseMs: same?.phase === phase ? same.phaseMs + elapsedMs : firstPhaseMs,
     waitedMs: (goesOnWaiting || isStillUnplaced) && !hasMoved && !getsRoom ? earlier.waitedMs + elapsedMs : 0,
     quietMs: same !== undefined && isQuiet ? same.quietMs + elapsedMs : 0,
     hasServed: hasServedOf(vm, phase, same?.hasServed === true),

@@ -105,3 +105,7 @@ export function withCrashWarning(vm: Vm, nowMs: number): Vm {
 export function describeRestart(end: string): string {
   return `Program ${end}, and the guest starts it again.`;
 }
+
+export function isAboutRestart(warning: string): boolean {
+  return warning.startsWith("Program ") && warning.endsWith(", and the guest starts it again.");
+}

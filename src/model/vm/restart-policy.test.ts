@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import fc from "fast-check";
-import { defaultRestartLimits, judgeReboot, planRestart, restartDelayMs } from "./restart-policy.ts";
-import type { VmExit, VmExitCause } from "./vm-exit.ts";
+import { defaultRestartLimits, judgeCleanExit, judgeReboot, planRestart, restartDelayMs } from "./restart-policy.ts";
+import { isFaultOfGuest, type VmExit, type VmExitCause } from "./vm-exit.ts";
 import type { RestartPolicy } from "./vm.ts";
 
 const exit = (cause: VmExitCause): VmExit => ({
@@ -52,6 +52,22 @@ describe("the restart policy", () => {
     assert.equal(judge(400, defaultRestartLimits.healthyAfterMs), "reboot");
     assert.deepEqual(plan("never", "reboot_loop", 4), { kind: "failed", reason: "reboot_loop" });
     assert.equal(plan("on-failure", "reboot_loop", 4).kind, "restart");
+  });
+
+  it("starts a worker again at once when it has ended with 0 after a fair run, and calls only that routine", () => {
+    const { fairRunMs } = defaultRestartLimits;
+    function judge(policy: RestartPolicy, cause: VmExitCause, readyForMs?: number) {
+      const history = { consecutiveEnds: 5, readyForMs };
+      const judged = judgeCleanExit({ policy, exit: exit(cause), history });
+      return { isFault: isFaultOfGuest(judged), ...planRestart({ policy, exit: judged, history }) };
+    }
+    const routine = { isFault: false, kind: "restart", delayMs: 0, consecutiveEnds: 0 };
+    assert.partialDeepStrictEqual(judge("always", "completed", fairRunMs), routine);
+    const failure = { isFault: true, kind: "restart", delayMs: 32_000 };
+    assert.partialDeepStrictEqual(judge("always", "completed", fairRunMs - 1), failure);
+    assert.partialDeepStrictEqual(judge("always", "completed"), failure);
+    assert.partialDeepStrictEqual(judge("always", "program_failed", fairRunMs), failure);
+    assert.equal(judge("on-failure", "completed", fairRunMs).kind, "stopped");
   });
 
   it("does not restart a guest that cannot boot", () => {

@@ -17,6 +17,8 @@ export interface RestartLimits {
   readonly maximumDelayMs: number;
   /** A guest that was ready for this long counts as healthy, so its next exit is the first of a new series. */
   readonly healthyAfterMs: number;
+  /** A clean exit after this time of readiness is routine. `images/demo/supervision` has the same time. */
+  readonly fairRunMs: number;
   /** Maximum number of consecutive reboots. The next one counts as a failure. */
   readonly maximumReboots: number;
 }
@@ -25,6 +27,7 @@ export const defaultRestartLimits: RestartLimits = {
   initialDelayMs: 1000,
   maximumDelayMs: 300_000,
   healthyAfterMs: 60_000,
+  fairRunMs: 10_000,
   maximumReboots: 4,
 };
 
@@ -49,7 +52,7 @@ export interface RestartQuestion {
 /**
  * - `never`: stopped after a clean exit, failed after any other.
  * - `on-failure`: stopped after a clean exit, restarted after any other.
- * - `always`: restarted.
+ * - `always`: restarted, without a delay after a routine exit.
  *
  * A reboot does not count as an exit: the guest starts again under every policy, immediately unless it reboots
  * repeatedly. The fifth reboot without a healthy period in between is a failure (`reboot_loop`), so the policy decides.
@@ -68,6 +71,8 @@ export function planRestart(question: RestartQuestion): RestartPlan {
     const delayMs = consecutiveEnds === 1 ? 0 : restartDelayMs(consecutiveEnds - 1, limits);
     return { kind: "restart", delayMs, consecutiveEnds, reason: exitMeanings[exit.cause].reason };
   }
+  if (exit.routine === true)
+    return { kind: "restart", delayMs: 0, consecutiveEnds: 0, reason: exitMeanings[exit.cause].reason };
   const clean = isCleanExit(exit);
   if (clean && policy !== "always") return { kind: "stopped", reason: exitMeanings[exit.cause].reason };
   if (isPlannedExit(exit) && policy === "never") return { kind: "stopped", reason: exitMeanings[exit.cause].reason };
@@ -83,6 +88,12 @@ export function planRestart(question: RestartQuestion): RestartPlan {
   }
   const delayMs = restartDelayMs(consecutiveEnds, limits);
   return { kind: "restart", delayMs, consecutiveEnds, reason: exitMeanings[exit.cause].reason };
+}
+
+/** Marks the exit of a guest that has done its work, and is meant to begin again. */
+export function judgeCleanExit({ policy, exit, history, limits = defaultRestartLimits }: RestartQuestion): VmExit {
+  const isRoutine = policy === "always" && isCleanExit(exit) && (history.readyForMs ?? 0) >= limits.fairRunMs;
+  return isRoutine ? { ...exit, routine: true } : exit;
 }
 
 /** Counts the consecutive reboots, and names those that are too many (`reboot_loop`). */

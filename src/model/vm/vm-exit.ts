@@ -45,6 +45,8 @@ export interface VmExit {
   readonly detail: string;
   /** The node has ended the guest on request, for example for a restart or a drain. */
   readonly requested?: boolean | undefined;
+  /** It has ended cleanly after a fair run, as a worker with a limit of jobs does, and starts again at once. */
+  readonly routine?: boolean | undefined;
   /** With `liveness_failed`, the check has failed since then. */
   readonly hangTimeMs?: number | undefined;
 }
@@ -147,9 +149,9 @@ const blamelessCauses: ReadonlySet<VmExitCause> = new Set([
   "start_failed",
 ]);
 
-/** A clean exit counts too, because a guest that should serve must not end. */
-export function isFaultOfGuest({ cause, requested }: VmExit): boolean {
-  return requested !== true && !blamelessCauses.has(cause);
+/** A clean exit counts too, unless it is routine, because a guest that should serve must not end soon after its start. */
+export function isFaultOfGuest({ cause, requested, routine }: VmExit): boolean {
+  return requested !== true && routine !== true && !blamelessCauses.has(cause);
 }
 
 /** Returns a sentence without its final period. */

@@ -6,8 +6,9 @@ test("a program that the guest starts again has failed, unless it has ended with
   const failureOf = (line: string) => parseNotice(line, 2 ** 28)?.failure;
   assert.equal(failureOf("blixard: restart worker 256"), "worker ended with exit code 1");
   assert.equal(failureOf("blixard: restart worker 9"), "worker was killed by SIGKILL");
-  assert.deepEqual(parseNotice("blixard: restart worker 0", 2 ** 28), {
-    message: "Program worker ended with exit code 0, and the guest starts it again.",
+  assert.equal(parseNotice("blixard: restart worker 0", 2 ** 28), undefined);
+  assert.deepEqual(parseNotice("blixard: early-end worker", 2 ** 28), {
+    message: "Program worker ended with exit code 0 soon after its start, so it starts again after a pause.",
   });
   assert.equal(failureOf("Out of memory: Killed process 7 (sort) total-vm:1kB"), undefined);
 });

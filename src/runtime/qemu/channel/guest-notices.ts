@@ -12,8 +12,9 @@ import { parseWaitStatus } from "./guest-commands.ts";
 const NOTICE_INTERVAL_MS = 500;
 
 const MEMORY_KILL = /^Out of memory: Killed process \d+ \(([ -~]{1,64}?)\) total-vm/;
-/** `images/demo/container` writes it. */
+/** `images/demo/supervision` writes these. */
 const RESTART = /^blixard: restart ([a-z0-9-]{1,63}) (\d{1,5})$/;
+const EARLY_END = /^blixard: early-end ([a-z0-9-]{1,63})$/;
 /** `images/demo/roots` writes it. */
 const ROOT_NOT_GROWN = /^blixard: root-not-grown ([ -~]{1,100})$/;
 
@@ -41,12 +42,17 @@ export function parseNotice(line: string, memoryBytes: number): GuestNotice | un
     };
   const why = ROOT_NOT_GROWN.exec(line)?.[1];
   if (why !== undefined) return { message: `The file system of the root disk cannot grow: ${why}.` };
+  const early = EARLY_END.exec(line)?.[1];
+  if (early !== undefined)
+    return {
+      message: `Program ${early} ended with exit code 0 soon after its start, so it starts again after a pause.`,
+    };
   const [, program, status = ""] = RESTART.exec(line) ?? [];
   if (program === undefined) return undefined;
   const exit = parseWaitStatus([status]);
+  // Images that were imported by 0.2.0 also report the end of a worker that has done its work.
+  if (exit.kind === "exited" && exit.code === 0) return undefined;
   const how =
     exit.kind === "exited" ? `ended with exit code ${exit.code}` : `was killed by ${signalNameOf(exit.signal)}`;
-  const message = describeRestart(`${program} ${how}`);
-  // A worker with `restart = "always"` may end on purpose after some work.
-  return exit.kind === "exited" && exit.code === 0 ? { message } : { message, failure: `${program} ${how}` };
+  return { message: describeRestart(`${program} ${how}`), failure: `${program} ${how}` };
 }
