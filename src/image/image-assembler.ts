@@ -2,7 +2,7 @@
 import { imageMaterializationDuration } from "#gen/telemetry/metrics.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { toBlixardError, withContext } from "#base/errors.ts";
-import type { ImageFile, ImageManifest } from "#model/image/image.ts";
+import { type ImageFile, type ImageManifest, titleOfImage } from "#model/image/image.ts";
 import { succeeds } from "#base/waiting.ts";
 import { syncDirectory } from "#process/durable-file.ts";
 import { hasChunk, putChunk, readChunk } from "./chunk-store.ts";
@@ -36,7 +36,7 @@ export function createImageAssembler(folder: ImageFolder): AssembleImage {
     } catch (error) {
       if (signal.aborted) throw error;
       record({ "blixard.image.cache_result": "miss", "error.type": toBlixardError(error).code });
-      throw withContext(error, `cannot make image "${manifest.name}" whole on this node`);
+      throw withContext(error, `cannot make ${titleOfImage(manifest.name)} whole on this node`);
     }
   };
 }

@@ -10,7 +10,7 @@ import type { Shares } from "#base/shares.ts";
 import { imageImportDuration } from "#gen/telemetry/metrics.ts";
 import { imageImport } from "#gen/telemetry/spans.ts";
 import { BlixardError, toBlixardError, withContext } from "#base/errors.ts";
-import type { ImageFile, ImageManifest, SavedGuest } from "#model/image/image.ts";
+import { type ImageFile, type ImageManifest, type SavedGuest, titleOfImage } from "#model/image/image.ts";
 import { listedVolumesOf, withTraits } from "#model/image/container-traits.ts";
 import type { OciConfig } from "#model/image/oci-image.ts";
 import { inProject } from "#model/project.ts";
@@ -130,7 +130,7 @@ async function measureImport(importer: Importer, { project, name }: ImportName, 
     return await work();
   } catch (error) {
     attributes["error.type"] = toBlixardError(error).code;
-    throw withContext(error, `cannot import image "${name}"`);
+    throw withContext(error, `cannot import ${titleOfImage(name)}`);
   } finally {
     telemetry.metrics.bind(imageImportDuration, attributes).record((clock.monotonicMs() - startMs) / 1000);
   }

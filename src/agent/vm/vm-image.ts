@@ -9,6 +9,7 @@ import {
   imageOfVm,
   type MaterializedImage,
   type NamedVersion,
+  titleOfImage,
 } from "#model/image/image.ts";
 import type { VmAssignment, VmDescription } from "#model/vm/vm.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
@@ -39,7 +40,7 @@ export function createVmImage(environment: VmEnvironment): VmImage {
         () => environment.resolveImage(name, digest),
       ));
     if (manifest.digest === digest) return manifest;
-    throw new BlixardError("IMAGE_NOT_FOUND", `image ${manifest.name} is not the one the VM was created with`, {
+    throw new BlixardError("IMAGE_NOT_FOUND", `${titleOfImage(manifest.name)} is not the one the VM was created with`, {
       hint: `Import the image with digest ${digest} again. The VM keeps its disks meanwhile.`,
     });
   }

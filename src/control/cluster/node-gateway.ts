@@ -27,7 +27,7 @@ import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { heartbeatTiming, LEASE_TTL_MS } from "#model/cluster/lease-timing.ts";
 import type { Node } from "#model/cluster/node.ts";
 import type { ImageManifest } from "#model/image/image.ts";
-import { imageNotFound } from "#model/not-found.ts";
+import { versionNotFound } from "#model/image/file-archives.ts";
 import { checkRelease } from "#model/cluster/release.ts";
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
 import { nodeIdsWithMember } from "#store/cache/node-members.ts";
@@ -240,7 +240,7 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
     readVmSecrets: async (vmId, generation) => secretsForNode(cache.snapshot(), nodeId, vmId, generation),
     async resolveImage(name, digest) {
       const image = (await needsImage(name)) ? await images.get(name, { digest }) : undefined;
-      if (image === undefined) throw imageNotFound(name);
+      if (image === undefined) throw versionNotFound(name);
       return image.value;
     },
     listSpareImages: async () => spareImagesOf(cache.snapshot(), nodeId),

@@ -11,6 +11,7 @@ import { type BlixardError, withContext } from "#base/errors.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
 import { neededVersionsOf } from "#kinds/declared/group/versions.ts";
+import { titleOfImage } from "#model/image/image.ts";
 import { allImageVersions } from "#model/image/image-versions.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 
@@ -77,7 +78,7 @@ async function replicateMissing(
       if (wanted === "files") await images.materialize(manifest, signal);
       done.set(keyOfImage(manifest), wanted);
     } catch (error) {
-      failure ??= withContext(error, `cannot copy image ${manifest.name}`);
+      failure ??= withContext(error, `cannot copy ${titleOfImage(manifest.name)}`);
     }
   }
   if (failure !== undefined) throw failure;

@@ -7,7 +7,8 @@ import type { VmSpec } from "../vm/vm.ts";
 import { FILE_ARCHIVES, fileArchivesOf, type NamedVersion } from "./image.ts";
 import { findImageVersion } from "./image-versions.ts";
 import type { ImageSources } from "./program-images.ts";
-import { qualifiedName } from "../project.ts";
+import { imageNotFound } from "../not-found.ts";
+import { qualifiedName, splitQualifiedName } from "../project.ts";
 
 /** That of a mount is smaller. */
 export const MAXIMUM_VOLUME_ARCHIVE_BYTES = 64 * 2 ** 30;
@@ -24,7 +25,12 @@ export function archiveOfVolume(project: string, digest: string): NamedVersion {
   return { name: qualifiedName({ project, name: FILE_ARCHIVES }), digest };
 }
 
-export function archiveNotFound(): BlixardError {
+/** @param name of an image or of `FILE_ARCHIVES`, which no message names */
+export function versionNotFound(name: string, field?: string): BlixardError {
+  return splitQualifiedName(name).name === FILE_ARCHIVES ? archiveNotFound() : imageNotFound(name, field);
+}
+
+function archiveNotFound(): BlixardError {
   return new BlixardError("IMAGE_NOT_FOUND", "the cluster does not have the archive of a mounted file or folder", {
     field: "spec.files",
     hint: "Mount it again, with `--mount` or `blixard apply`. That sends its content.",

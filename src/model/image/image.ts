@@ -1,7 +1,7 @@
 /** Content-addressed images: manifests are in the store, chunks on the nodes. */
 
 import type { GuestProcessor } from "../cluster/processor.ts";
-import { type ProjectObject, qualifiedName, SHARED } from "../project.ts";
+import { type ProjectObject, qualifiedName, SHARED, splitQualifiedName } from "../project.ts";
 import type { ImageSource } from "./image-source.ts";
 import type { LayerContent } from "./layer-files.ts";
 import type { VmAssignment, VmIntent, VmSpec } from "../vm/vm.ts";
@@ -230,6 +230,11 @@ export function programImagesOf(project: string, spec: WithPrograms | undefined)
 
 /** No user can give an image this name. `file-archives.ts` describes its versions. */
 export const FILE_ARCHIVES = "_files";
+
+/** Names an image in a message. Users know the versions of `FILE_ARCHIVES` only as what they have mounted. */
+export function titleOfImage(name: string): string {
+  return splitQualifiedName(name).name === FILE_ARCHIVES ? "the archive of mounted files" : `image ${name}`;
+}
 
 interface WithFiles {
   readonly files: readonly { readonly archive?: { readonly digest: string } | undefined }[];

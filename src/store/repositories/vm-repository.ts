@@ -1,7 +1,7 @@
 /** Writes the intents of VMs, once for each operation ID. The leader removes them (`placement-write.ts`). */
 import { createHash } from "node:crypto";
 import { BlixardError } from "#base/errors.ts";
-import { archiveNotFound } from "#model/image/file-archives.ts";
+import { versionNotFound } from "#model/image/file-archives.ts";
 import {
   allImagesOfVm,
   FILE_ARCHIVES,
@@ -13,7 +13,7 @@ import {
   versionKey,
 } from "#model/image/image.ts";
 import { newIntent, type NewVm } from "#model/image/vm-from-image.ts";
-import { imageNotFound, vmNotFound } from "#model/not-found.ts";
+import { vmNotFound } from "#model/not-found.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm, VmIntent, VmOperation } from "#model/vm/vm.ts";
 import { joinVm } from "#model/cluster/join-vm.ts";
@@ -259,7 +259,7 @@ async function requireFurtherImages(
     const image = await readImageVersion(store, name, { ...options, digest });
     const plainName = splitQualifiedName(name).name;
     const isArchive = plainName === FILE_ARCHIVES;
-    if (image?.value.digest !== digest) throw isArchive ? archiveNotFound() : imageNotFound(plainName, "spec.programs");
+    if (image?.value.digest !== digest) throw versionNotFound(plainName, "spec.programs");
     return unchanged(isArchive ? imageVersionKey(name, digest) : imageKey(name), image);
   });
 }
