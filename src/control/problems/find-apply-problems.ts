@@ -1,21 +1,19 @@
 /** Finds the applies that have failed. Pure. */
-import { type ApplyFailure, ApplyState } from "#gen/api/blixard/v1/apply_pb.ts";
+import { ApplyState } from "#gen/api/blixard/v1/apply_pb.ts";
 import { isWithinLast } from "#base/clock.ts";
 import { hasEnded } from "#kinds/apply-state.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
-import type { StoredApply } from "#store/records/apply-record.ts";
 import { applyPath, releasePath } from "#view/paths.ts";
 import { timeFromMessage } from "#wire/common-codec.ts";
 import { evidenceQueryOf, failedReleaseOf } from "../apply/run/failure-evidence.ts";
+import { type FailedApply, listStandingFailures } from "../apply/run/standing-failures.ts";
 import { type Finding, grace, sentences, type Survey } from "./finding.ts";
 import { projectIdOf } from "./list-problems.ts";
 
-/** An apply that restores the old file has nothing to do, and is not stored. So a failure must also end by itself. */
+/** Nobody may ever apply the file again, so a failure also ends by itself. */
 const FAILED_APPLY_MS = 24 * 3_600_000;
 /** What goes wrong with its part later has another cause. */
 const AFTERMATH_MS = 2 * 60_000;
-
-type FailedApply = StoredApply & { readonly failure: ApplyFailure };
 
 const responses: Partial<Record<ApplyState, string>> = {
   [ApplyState.GOING_BACK]: "The cluster takes all its changes back.",
@@ -48,21 +46,11 @@ function partsOf({ view }: Survey, record: FailedApply): readonly string[] {
   return [logSource, ...waiting.map(({ metadata }) => `group/${metadata.name}`)].map((part) => `${project} ${part}`);
 }
 
-/** A failure counts until a later apply of the same set has succeeded or failed. */
 function listFailedApplies({ view, nowMs }: Survey): readonly FailedApply[] {
-  const decided = view.applies
-    .values()
-    .map(({ value }) => value)
-    .filter(({ apply }) => apply.state === ApplyState.SUCCEEDED || apply.failure !== undefined);
-  const sets = Map.groupBy(decided, ({ project, appliedFrom }) => `${project} ${appliedFrom}`);
-  return [...sets.values()].flatMap((applies) => {
-    const last = applies.reduce((newest, each) => (each.sequence > newest.sequence ? each : newest));
-    const { failure } = last.apply;
-    if (failure === undefined || last.undoneBy !== "") return [];
-    const record = { ...last, failure };
+  return listStandingFailures(view).filter((record) => {
     const { project } = identityOf(record);
-    const isOfThisProject = (last.projectIds[project] ?? projectIdOf(view, project)) === projectIdOf(view, project);
-    return isOfThisProject && isWithinLast(FAILED_APPLY_MS, timeFromMessage(failure.time), nowMs) ? record : [];
+    const isOfThisProject = (record.projectIds[project] ?? projectIdOf(view, project)) === projectIdOf(view, project);
+    return isOfThisProject && isWithinLast(FAILED_APPLY_MS, timeFromMessage(record.failure.time), nowMs);
   });
 }
 

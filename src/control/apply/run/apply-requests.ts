@@ -21,7 +21,7 @@ import { BlixardError } from "#base/errors.ts";
 import { createTurns } from "#base/turns.ts";
 import { hasEnded, isRunning } from "#kinds/apply-state.ts";
 import { titleOfObject } from "#kinds/object-errors.ts";
-import { describePrincipal, type Principal } from "#model/access/principal.ts";
+import { describePrincipal, hasRole, type Principal } from "#model/access/principal.ts";
 import { listFirst, parseOperationId } from "#model/names.ts";
 import { noUsage } from "#model/quota.ts";
 import { lookUpImage } from "#store/cache/find.ts";
@@ -55,6 +55,7 @@ import {
 import { planNext } from "./plan-next.ts";
 import { findLost, isImage, isProvided, planRecord } from "./plan-record.ts";
 import { withNotes } from "./plan-report.ts";
+import { covers, listStandingFailures } from "./standing-failures.ts";
 import { findPreparations, writeSteps } from "./write-steps.ts";
 
 export interface ApplyRequestOptions extends CachedStore {
@@ -136,8 +137,10 @@ export function createApplyRequests(options: ApplyRequestOptions) {
     // The same apply is on probation. It keeps the pruned images for its way back, and deletes them afterwards.
     const isRepeated = predecessors.some(({ digest }) => digest === record.digest);
     const left = isRepeated ? { ...plan, steps: plan.steps.filter(({ change }) => !isImage(change)) } : plan;
-    if (!isFollowing && !hasWork(left, record)) return { ...unstored, plan: left };
-    return answer(plan, await storeApply(options, record, items, input.principal, signal), signal);
+    if (isFollowing || hasWork(left, record))
+      return answer(plan, await storeApply(options, record, items, input.principal, signal), signal);
+    await supersedeFailures(options, record, input.principal, signal);
+    return { ...unstored, plan: left };
   }
 
   function itemsOfTargets({ targets }: Plan): readonly ApplyItemRecord[] {
@@ -321,6 +324,26 @@ async function storeApply(
       combine([takeover, { compare: [unchanged(applyGuardKey, guard)], success: [...last, guarding] }]),
     );
     return isStored ? { value: id } : undefined;
+  });
+}
+
+/** An apply that has nothing to do is not stored, so the failures of its set must record that they are over. */
+function supersedeFailures(
+  { store, cache, clock }: ApplyRequestOptions,
+  { appliedFrom, apply: { projects } }: StoredApply,
+  principal: Principal,
+  signal: AbortSignal,
+): Promise<void> {
+  const own = projects.filter((project) => hasRole(principal, "operator", project));
+  return settle("close the failed apply", async () => {
+    const view = cache.snapshot();
+    const writes = listStandingFailures(view)
+      .filter((failed) => failed.appliedFrom === appliedFrom && covers(own, failed))
+      .map(({ failure: _failure, ...record }) => rewrite(view, { ...record, isSuperseded: true }));
+    if (writes.length === 0) return { value: undefined };
+    const { succeeded, revision } = await store.transact(combine(writes), { signal });
+    await readBack(cache, clock, revision, signal);
+    return succeeded ? { value: undefined } : undefined;
   });
 }
 
