@@ -93,7 +93,8 @@ export async function openScene(
       }
       await run(`backup target create nas ${newTargetFolder()} --no-encryption`);
       for (const index of databases) await run(`backup create shop-s${index} --wait`);
-      const problems = async () => (await client(ProblemService).listProblems({})).problems.length;
+      const problems = async () =>
+        (await client(ProblemService).listProblems({ withConsequences: true })).problems.length;
       await waitFor("the problems", async () => (await problems()) >= scale * USUAL.problems);
       scene.applyId = first?.id ?? "";
     },

@@ -15,7 +15,19 @@ export interface MeasuredTime {
   readonly timeMs: number;
   /** The oldest comes first. */
   readonly jumps: readonly ClockJump[];
+  /** It is the last one of its kind. */
+  readonly gap?: LeaderGap | undefined;
 }
+
+/** A daemon has started after the last save, and has become the leader. So all servers may have been down. */
+export interface LeaderGap {
+  /** The last save had this time. Its leader may have gone on for up to `SAVE_INTERVAL_MS`. */
+  readonly startTimeMs: number;
+  readonly endTimeMs: number;
+}
+
+/** A change of the leader loses at most this much progress. The saves also tell the next leader when one was active. */
+export const SAVE_INTERVAL_MS = 60_000;
 
 /** The wall clock has moved ahead while no leader measured that time. It is wrong since then, or the cluster was down. */
 export interface ClockJump {

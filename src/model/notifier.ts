@@ -9,6 +9,8 @@ export const notifierLimits = {
   /** Later problems are reported when there is room again, if they still last. */
   waitingNotices: 50,
   openProblems: 500,
+  /** When those two are used up, each project still has room for this many failures, and as many warnings. */
+  reservedOfProject: 5,
 } as const;
 
 /** `blixard ui` listens here. The port is fixed, so that bookmarks and the links in messages work. */

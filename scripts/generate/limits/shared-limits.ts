@@ -191,7 +191,7 @@ export const sharedLimits: readonly Table[] = [
       [
         "[notifiers](../how-to/notifiers.md)",
         "–",
-        figures`${notifierLimits.inProject}, each with ${notifierLimits.openProblems} reported problems and ${notifierLimits.waitingNotices} waiting messages; other problems follow when there is room`,
+        figures`${notifierLimits.inProject}, each with ${notifierLimits.openProblems} reported problems and ${notifierLimits.waitingNotices} waiting messages. Beyond these, the cluster has a reserve, and each project one of ${notifierLimits.reservedOfProject} failures and as many warnings. Other problems follow when there is room`,
         integration("notifiers"),
       ],
       [

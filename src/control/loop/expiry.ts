@@ -7,7 +7,7 @@
  * What has only a date, such as a backup, is judged by the wall clock together with all its jumps, which are saved too.
  */
 import type { Clock } from "#base/clock.ts";
-import { followClock, type MeasuredTime, type Period, type Present } from "#model/measured-time.ts";
+import { followClock, type MeasuredTime, type Period, type Present, SAVE_INTERVAL_MS } from "#model/measured-time.ts";
 import { keyOfPeriod } from "#store/cache/measured-periods.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { measuredTimeKey } from "#store/kv/keys.ts";
@@ -27,8 +27,6 @@ export interface Timekeeper {
   readonly reconciler: Reconciler;
 }
 
-/** A change of the leader loses at most this much progress. The saves also tell the next leader when one was active. */
-const SAVE_INTERVAL_MS = 60_000;
 /** A period is forgotten if nobody has asked for it during this many saves. */
 const MAXIMUM_IDLE_SAVES = 15;
 /** They take 700 KiB. Younger ones are saved when there is room. */
@@ -41,6 +39,8 @@ export function createTimekeeper(store: KeyValueStore, clock: Clock): Timekeeper
   const measuredPeriods = new Map<string, { beginMs: number; idleSaves: number }>();
   let saved: SavedClock | undefined;
   let nextSaveMs = 0;
+  /** The daemon has started at this time. Undefined: it has saved since. */
+  let startTimeMs: number | undefined = clock.now();
 
   const expiry: Expiry = (period) => {
     const watch = measuredPeriods.getOrInsert(keyOfPeriod(period), { beginMs: clock.monotonicMs(), idleSaves: 0 });
@@ -72,13 +72,17 @@ export function createTimekeeper(store: KeyValueStore, clock: Clock): Timekeeper
     name: "time",
     async reconcile({ term }) {
       if (clock.monotonicMs() < nextSaveMs) return nothingDone;
+      const endTimeMs = Math.floor(clock.now());
       const previous = await readRecord(store, measuredTimeKey, measuredTimeCodec, { signal: term.signal });
       const stored = previous?.value ?? { seconds: {}, timeMs: Math.round(clock.now()), jumps: [] };
       const [seconds, judged] = [merge(stored.seconds), judgeClock(stored)];
-      const put = putRecord(measuredTimeKey, measuredTimeCodec, { ...stored, ...judged, seconds });
+      const followsGap = startTimeMs !== undefined && stored.timeMs < startTimeMs;
+      const gap = followsGap && { gap: { startTimeMs: stored.timeMs, endTimeMs } };
+      const put = putRecord(measuredTimeKey, measuredTimeCodec, { ...stored, ...judged, ...gap, seconds });
       if ((await transactInTerm(store, term, [put], [unchanged(measuredTimeKey, previous)])) === undefined)
         return nothingDone;
       saved = judged;
+      startTimeMs = undefined;
       nextSaveMs = clock.monotonicMs() + SAVE_INTERVAL_MS;
       return nothingDone;
     },

@@ -1,5 +1,5 @@
 /**
- * Delivers the notices of one notifier in their order, at the pace that its service allows, until the receiver takes them.
+ * Delivers the notices of one notifier, the most urgent first, at the pace that its service allows, until the receiver takes them.
  *
  * A notice leaves the outbox only after it was sent. So a server that dies between the two makes the next one repeat it,
  * with the same ID. The opposite order would lose messages.
@@ -7,7 +7,7 @@
 import { durationMs } from "@bufbuild/protobuf/wkt";
 import type { Clock } from "#base/clock.ts";
 import { createSlots } from "#base/slots.ts";
-import { createTokenBucket } from "#base/token-bucket.ts";
+import { createTokenBucket, type TokenBucket } from "#base/token-bucket.ts";
 import { type Backoff, backoffMs } from "#base/waiting.ts";
 import type { WakeSignal } from "#base/wake-signal.ts";
 import type { Notice } from "#gen/store/blixard/store/v1/notifier_pb.ts";
@@ -18,6 +18,7 @@ import { DEFAULT_PING_MS, formatOf, messageGapsMs } from "#model/notifier.ts";
 import type { FailureKind, Message, Messenger, SendOutcome } from "#notifier/messenger.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Telemetry } from "#telemetry/port.ts";
+import { inOrderOfUrgency, isOfClusterFailure } from "./shares.ts";
 
 export interface CourierOptions {
   readonly messenger: Messenger;
@@ -46,11 +47,22 @@ const RETRIES: Readonly<Record<FailureKind, Backoff>> = {
   gone: { initialMs: 24 * HOUR_MS, maximumMs: 24 * HOUR_MS },
 };
 const LONGEST_RETRY_AFTER_MS = 24 * HOUR_MS;
-/** People get this many messages at once, and then one summary in a minute. */
+/** People get this many messages at once, and then one summary in a minute. The cluster's failures count separately. */
 const FOR_PEOPLE = { burst: 10, perSecond: 1 / 60 };
 /** A summary replaces more than `above` messages. Its `maximum` of headlines fits into a message of every service. */
 const SUMMARY = { above: 5, maximum: 18 };
 const MAXIMUM_CONNECTIONS = 64;
+
+interface Lane {
+  readonly attention: TokenBucket;
+  /** Summaries go on until none of its notices waits. */
+  isCatchingUp: boolean;
+}
+
+function createLane(clock: Clock): Lane {
+  const attention = createTokenBucket(FOR_PEOPLE.burst, FOR_PEOPLE.perSecond, () => clock.monotonicMs());
+  return { attention, isCatchingUp: false };
+}
 
 export function createCourier({ messenger, view, clock, random, telemetry }: CourierOptions) {
   const connections = createSlots(MAXIMUM_CONNECTIONS);
@@ -75,22 +87,29 @@ export function createCourier({ messenger, view, clock, random, telemetry }: Cou
   /** Resolves when `signal` is aborted, or the notifier is gone. @throws errors of the outbox; the reason of `signal` */
   async function deliver(outbox: Outbox, signal: AbortSignal): Promise<void> {
     const find = () => (signal.aborted ? undefined : view().objectById(notifierKind, outbox.notifierId));
-    const attention = createTokenBucket(FOR_PEOPLE.burst, FOR_PEOPLE.perSecond, () => clock.monotonicMs());
+    const [urgent, usual] = [createLane(clock), createLane(clock)];
     let failures = 0;
     let isBrief = false;
-    /** Summaries go on until the outbox is empty. */
-    let isCatchingUp = false;
     for (let notifier = find(); notifier !== undefined; notifier = find()) {
       const { spec, metadata } = notifier;
       const format = formatOf(spec);
       const isForPeople = format !== "webhook" && format !== "ping";
-      const waiting = format === "ping" ? [] : outbox.waiting();
+      const all = format === "ping" ? [] : inOrderOfUrgency(outbox.waiting());
+      const urgentCount = all.findLastIndex(isOfClusterFailure) + 1;
+      const [lane, waiting] = urgentCount > 0 ? [urgent, all.slice(0, urgentCount)] : [usual, all];
+      if (urgentCount === 0) urgent.isCatchingUp = false;
       if (waiting.length === 0 && format !== "ping") {
-        isCatchingUp = false;
+        usual.isCatchingUp = false;
         await outbox.wake.wait(signal);
         continue;
       }
-      const isSummary: boolean = isForPeople && (isCatchingUp || waiting.length > SUMMARY.above);
+      const restMs = isForPeople ? Math.ceil(lane.attention.waitMs()) : 0;
+      if (restMs > 0) {
+        lane.isCatchingUp = true;
+        await outbox.wake.wait(signal, clock.monotonicMs() + restMs);
+        continue;
+      }
+      const isSummary: boolean = isForPeople && (lane.isCatchingUp || waiting.length > SUMMARY.above);
       const notices = waiting.slice(0, isSummary ? SUMMARY.maximum : 1);
       const id = `${notices[0]?.id ?? ""}${notices.length > 1 ? `-${notices.length}` : ""}`;
       const outcome = await send(notifier, { id, notices, isBrief }, signal);
@@ -99,9 +118,8 @@ export function createCourier({ messenger, view, clock, random, telemetry }: Cou
       let delayMs = format === "ping" ? (spec.every ? durationMs(spec.every) : DEFAULT_PING_MS) : messageGapsMs[format];
       if (outcome.kind === "sent") {
         [failures, isBrief] = [0, false];
-        if (isForPeople) attention.charge(1);
-        isCatchingUp = isSummary || attention.waitMs() > 0;
-        delayMs = Math.max(delayMs, attention.waitMs());
+        if (isForPeople) lane.attention.charge(1);
+        lane.isCatchingUp = isSummary;
       } else {
         const text = `notifier ${metadata.name} cannot deliver; retrying`;
         if (failures === 0) telemetry.logger.warn(text, { "blixard.project.name": metadata.project }, outcome.error);

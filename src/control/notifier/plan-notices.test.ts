@@ -13,6 +13,8 @@ import { planNotices } from "./plan-notices.ts";
 interface Occurrence extends Partial<Problem> {
   readonly from: number;
   readonly to?: number;
+  /** The problem is stored this long after its start. */
+  readonly grace?: number;
 }
 
 const START_MS = Date.UTC(2027, 0, 9);
@@ -26,14 +28,14 @@ function noticesOf(
 ): readonly string[] {
   const metadata = { name: "ops", project: "shop" };
   const notifier = create(NotifierSchema, { metadata, spec: { onlyFailures } }) as StoredNotifier;
-  const changes = occurrences.flatMap(({ from, to = Infinity }) => [from, to]);
+  const changes = occurrences.flatMap(({ from, to = Infinity, grace = 0 }) => [from + grace, to]);
   const sent: string[] = [];
   let record = create(NotificationsRecordSchema);
   let count = 0;
   for (let now = 0; now < Infinity;) {
     const problems = occurrences
-      .filter(({ from }) => from <= now)
-      .map(({ from, to = Infinity, ...fields }) => ({
+      .filter(({ from, grace = 0 }) => from + grace <= now)
+      .map(({ from, to = Infinity, grace: _grace, ...fields }) => ({
         ...create(ProblemSchema, { id: "a", severity: ProblemSeverity.FAILURE, startTime: at(from) }),
         ...(to <= now && { endTime: at(to) }),
         ...fields,
@@ -45,7 +47,7 @@ function noticesOf(
       newId: () => String(count++),
     });
     record = plan.record;
-    assert.ok(record.waiting.length <= notifierLimits.waitingNotices);
+    assert.ok(record.waiting.length <= 2 * notifierLimits.waitingNotices);
     if (now >= awayUntil) {
       sent.push(
         ...record.waiting.map(({ problem }) => `${now} ${problem?.endTime ? "ended" : "opened"} ${problem?.id}`),
@@ -67,7 +69,7 @@ describe("notices", () => {
 
   test("what is over at once makes none, unless it keeps returning", () => {
     assert.deepEqual(noticesOf([{ from: 0, to: 6 }]), []);
-    assert.deepEqual(noticesOf(flapping(100, 4, 16)), ["42 opened a", "2016 ended a"]);
+    assert.deepEqual(noticesOf(flapping(100, 4, 16)), ["42 opened a", "2104 ended a"]);
   });
 
   test("a problem that flaps for a day makes four, and the last one says that it has ended", () => {
@@ -79,6 +81,30 @@ describe("notices", () => {
       assert.deepEqual(events, ["opened", "ended", "opened", "ended"]);
     }
     assert.equal(noticesOf(flapping(60, 60, 1400)).length, 6, "slow flapping takes one more return to be recognized");
+  });
+
+  test("a return that is stored only after a long grace makes no more than one that is stored at once", () => {
+    for (const grace of [10, 45, 300]) {
+      const story = flapping(20, grace + 15, 8).map((occurrence) => ({ ...occurrence, grace }));
+      assert.ok(noticesOf(story).length <= (grace < 100 ? 4 : 6), `${grace} s: ${noticesOf(story).join()}`);
+    }
+  });
+
+  test("a downtime of the cluster makes one, and none for its end", () => {
+    assert.deepEqual(noticesOf([{ from: 0, to: 300, kind: "cluster_down" }]), ["10 opened a"]);
+  });
+
+  test("the problems of one project leave room for those of the cluster and of other projects", () => {
+    const flood = Array.from({ length: 600 }, (_, index) => ({ id: `flood-${index}`, project: "shop", from: 0 }));
+    const later = [
+      { id: "daemon", from: 100 },
+      { id: "failure", project: "blog", from: 100 },
+      { id: "warning", project: "blog", from: 100, ...WARNING },
+    ];
+    const others = (awayUntil: number) =>
+      noticesOf([...flood, ...later], { awayUntil }).filter((line) => !line.includes("flood"));
+    assert.deepEqual(others(0), ["110 opened daemon", "110 opened failure", "110 opened warning"]);
+    assert.deepEqual(others(200), ["200 opened daemon", "200 opened failure", "200 opened warning"]);
   });
 
   test("a problem that returns after an hour is a new one", () => {
@@ -120,7 +146,7 @@ describe("notices", () => {
       { from: 100, to: 200 },
       { from: 200, to: 300, ...WARNING },
     ];
-    assert.deepEqual(noticesOf(story), ["10 opened a", "100 opened a", "310 ended a"]);
+    assert.deepEqual(noticesOf(story), ["10 opened a", "100 opened a", "420 ended a"]);
   });
 
   test("silenced problems, unwanted warnings and a notifier's own failure make none", () => {

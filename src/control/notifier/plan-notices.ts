@@ -14,7 +14,9 @@ import { type Notice, NoticeSchema, type NotificationsRecord } from "#gen/store/
 import type { StoredNotifier } from "#kinds/declared/notifier.ts";
 import { notifierLimits } from "#model/notifier.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
+import { grace } from "../problems/finding.ts";
 import { isOpen, subjectText } from "../problems/list-problems.ts";
+import { hasRoom } from "./shares.ts";
 
 const noticeTiming = {
   /** By then, the cluster has done what it can at once, so the message can say that. */
@@ -24,7 +26,7 @@ const noticeTiming = {
   endMs: 10_000,
   /** A problem flaps if it returns within this time. */
   longestGapMs: 30 * 60_000,
-  /** After one return, the end waits at most this long, because that may be chance. */
+  /** After one return, the end waits this long, because that may be chance. After more, it waits at least as long. */
   firstReturnMs: 2 * 60_000,
 } as const;
 
@@ -54,8 +56,9 @@ export function planNotices(record: NotificationsRecord, request: NoticeRequest)
   const waiting = [...record.waiting];
   let lookAgainMs = Infinity;
 
-  function isDue(dueInMs: number): boolean {
-    const waitMs = waiting.length < notifierLimits.waitingNotices ? dueInMs : Math.max(dueInMs, FULL_OUTBOX_MS);
+  function isDue(problem: Problem, dueInMs: number): boolean {
+    const fits = hasRoom(waiting, notifierLimits.waitingNotices, problem);
+    const waitMs = fits ? dueInMs : Math.max(dueInMs, FULL_OUTBOX_MS);
     if (waitMs > 0) lookAgainMs = Math.min(lookAgainMs, waitMs);
     return waitMs <= 0;
   }
@@ -71,23 +74,29 @@ export function planNotices(record: NotificationsRecord, request: NoticeRequest)
     // The record of a problem vanishes with its project.
     const endMs = history.length === 0 ? undefined : lastEndMs(history);
     if (endMs !== undefined && open.some((other) => hasReplaced(other, earlier.problem, endMs))) continue;
-    if (!isDue(endMs === undefined ? 0 : quietMs(history.filter(standsAlone)) - ageMs(endMs, nowMs))) continue;
-    waiting.push(endNotice(earlier, newId(), endMs ?? nowMs));
+    // Its first message has said that it is over.
+    if (earlier.problem?.kind !== "cluster_down") {
+      const end = endedProblem(earlier, endMs ?? nowMs);
+      if (!isDue(end, endMs === undefined ? 0 : quietMs(history.filter(standsAlone)) - ageMs(endMs, nowMs))) continue;
+      waiting.push(create(NoticeSchema, { id: newId(), time: end.endTime, problem: end, openedId: earlier.id }));
+    }
     opened.delete(id);
   }
 
+  const reported = [...opened.values()];
   for (const problem of open.filter(isWanted).filter(standsAlone)) {
     if (problem.silence !== undefined || isAbout(problem, notifier)) continue;
     const earlier = opened.get(problem.id);
     const isWorse = problem.severity === ProblemSeverity.FAILURE && earlier?.problem?.severity !== problem.severity;
-    if (earlier === undefined ? opened.size >= notifierLimits.openProblems : !isWorse) continue;
+    if (earlier === undefined ? !hasRoom(reported, notifierLimits.openProblems, problem) : !isWorse) continue;
     const history = histories.get(problem.id)?.filter(standsAlone) ?? [];
-    if (!isDue(noticeTiming.openingMs - recentDurationMs(history, nowMs))) continue;
+    if (!isDue(problem, noticeTiming.openingMs - recentDurationMs(history, nowMs))) continue;
     const notice = { ...openingNotice(problem, newId(), nowMs), isFlapping: gapsMs(history).length > 0 };
     waiting.push({ ...notice, openedId: earlier?.id ?? "" });
     opened.set(problem.id, withoutDetails(notice));
+    if (earlier === undefined) reported.push(notice);
   }
-  const isSame = waiting.length === record.waiting.length;
+  const isSame = waiting.length === record.waiting.length && opened.size === record.opened.length;
   return { record: isSame ? record : { ...record, opened: [...opened.values()], waiting }, lookAgainMs };
 }
 
@@ -110,10 +119,8 @@ function openingNotice(problem: Problem, id: string, nowMs: number): Notice {
   });
 }
 
-function endNotice(opening: Notice, id: string, endMs: number): Notice {
-  const time = timeToMessage(endMs);
-  const problem = { ...create(ProblemSchema), ...withoutDetails(opening).problem, endTime: time };
-  return create(NoticeSchema, { id, time, problem, openedId: opening.id });
+function endedProblem(opening: Notice, endMs: number): Problem {
+  return { ...create(ProblemSchema), ...withoutDetails(opening).problem, endTime: timeToMessage(endMs) };
 }
 
 function withoutDetails({ problem, ...notice }: Notice): Notice {
@@ -168,9 +175,13 @@ function gapsMs(history: readonly Problem[]): readonly number[] {
   return end === -1 ? gaps : gaps.slice(0, end);
 }
 
-/** A problem has ended when it has stayed away twice as long as it did between its returns. */
+/**
+ * A problem has ended when it has stayed away twice as long as it did between its returns. A return is stored only after
+ * its grace, so that time is added. No occurrence is shorter than the grace.
+ */
 function quietMs(history: readonly Problem[]): number {
   const gaps = gapsMs(history);
-  const twiceMs = gaps.reduce((longest, gapMs) => Math.max(longest, 2 * gapMs), noticeTiming.endMs);
-  return gaps.length === 1 ? Math.min(twiceMs, noticeTiming.firstReturnMs) : twiceMs;
+  if (gaps.length <= 1) return gaps.length === 0 ? noticeTiming.endMs : noticeTiming.firstReturnMs;
+  const durationsMs = history.map(({ startTime, endTime }) => timeFromMessage(endTime) - timeFromMessage(startTime));
+  return Math.max(noticeTiming.firstReturnMs, 2 * Math.max(...gaps) + Math.min(grace.inProgressMs, ...durationsMs));
 }

@@ -6,7 +6,7 @@ import { removedServersText } from "#view/cluster-texts.ts";
 import { someNames } from "#view/counts.ts";
 import { nodePath } from "#view/paths.ts";
 import { createEtcdCheck } from "../cluster/voter-nodes.ts";
-import { type Finding, grace, NAMED, sentences, type Survey, THE_CLUSTER } from "./finding.ts";
+import { type Finding, grace, NAMED, sentences, sharedWarning, type Survey, THE_CLUSTER } from "./finding.ts";
 import { OF_CLUSTER } from "./list-problems.ts";
 
 export function findClusterProblems(survey: Survey): readonly Finding[] {
@@ -76,6 +76,7 @@ export function findNodeWarning(node: Node, measured: readonly string[]): readon
       ...warningOfNode(node.id),
       title: `${node.id} needs attention`,
       reason: sentences(...texts),
+      sharedCause: sharedWarning(sentences(...texts)),
       advice: "`blixard node doctor` on that machine checks it, and suggests a fix.",
       graceMs: 2 * grace.usualMs,
     },

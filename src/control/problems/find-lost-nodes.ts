@@ -5,7 +5,7 @@
  *   node_down of the cluster ◄── node_down of each project ◄── its lost VMs, missing copies, routes without a backend
  */
 import { toleratedLosses } from "#model/cluster/consensus.ts";
-import type { Node } from "#model/cluster/node.ts";
+import { hasStopped, type Node } from "#model/cluster/node.ts";
 import { judgeLostVm } from "#model/cluster/node-loss.ts";
 import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { qualifiedName } from "#model/project.ts";
@@ -22,6 +22,7 @@ interface LostNode {
   readonly node: Node;
   readonly kind: "node_down" | "daemon_silent";
   readonly sinceMs: number | undefined;
+  readonly graceMs: number;
 }
 
 /** A replaced member is deleted, and has no status. */
@@ -51,8 +52,22 @@ function listLostNodes(survey: Survey): readonly LostNode[] {
         node.verdict === undefined
           ? survey.isOpen(identityOf({ node, kind: "daemon_silent" }, OF_CLUSTER))
           : node.verdict !== "dead";
-      return { node, kind: isSilent ? "daemon_silent" : "node_down", sinceMs };
+      return { node, kind: isSilent ? "daemon_silent" : "node_down", sinceMs, graceMs: graceOf(survey, node) };
     });
+}
+
+function graceOf({ view, isRecovering }: Survey, node: Node): number {
+  const isEmpty = (): boolean => [...view.vmIdsOnNode(node.id)].every((id) => !shouldRunOn(node, view.vm(id)));
+  // An operator has drained it and shut it down, as for a reboot.
+  if (node.cordoned && hasStopped(node) && isEmpty()) return grace.inProgressMs;
+  // After a power cut, some machines boot more slowly than others.
+  if (isRecovering && node.startTimeMs < (view.measuredTime?.gap?.startTimeMs ?? 0)) return 2 * grace.usualMs;
+  // Without a verdict, it may only be that all daemons have just started.
+  return node.verdict === "dead" ? grace.certainMs : grace.outageMs;
+}
+
+function shouldRunOn(node: Node, vm: Vm | undefined): boolean {
+  return vm?.placement?.nodeId === node.id && vm.intent.desiredState === "running";
 }
 
 /**
@@ -129,7 +144,7 @@ function traceIdOfResponse(view: StoreView, { node, sinceMs = 0 }: LostNode, vms
 }
 
 function describeLoss(view: StoreView, lost: LostNode, vms: readonly AffectedVm[], nameOf: (vm: AffectedVm) => string) {
-  const { node, kind, sinceMs } = lost;
+  const { node, kind, sinceMs, graceMs } = lost;
   const isOnlySilent = kind === "daemon_silent" && node.verdict !== "abandoned";
   const byFate = Map.groupBy(isOnlySilent ? [] : vms, (vm) => fateOf(node, vm));
   const outcomes = Object.entries(fates).map(([fate, describe]) => {
@@ -148,8 +163,7 @@ function describeLoss(view: StoreView, lost: LostNode, vms: readonly AffectedVm[
     severity: "failure" as const,
     traceId: traceIdOfResponse(view, lost, vms),
     sinceMs,
-    // Without a verdict, it may only be that all daemons have just started.
-    graceMs: node.verdict === "dead" ? grace.certainMs : grace.outageMs,
+    graceMs,
   };
 }
 

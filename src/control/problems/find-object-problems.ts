@@ -3,6 +3,7 @@ import type { BackupPolicy } from "#gen/api/blixard/v1/backup_policy_pb.ts";
 import type { Certificate } from "#gen/api/blixard/v1/certificate_pb.ts";
 import type { Job } from "#gen/api/blixard/v1/job_pb.ts";
 import type { Network } from "#gen/api/blixard/v1/network_pb.ts";
+import type { Rule } from "#gen/api/blixard/v1/rule_pb.ts";
 import type { Volume } from "#gen/api/blixard/v1/volume_pb.ts";
 import { backupPolicyKind } from "#kinds/declared/backup/backup-policy.ts";
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
@@ -12,17 +13,21 @@ import { jobKind } from "#kinds/declared/job/job.ts";
 import { failedRunOf } from "#kinds/declared/job/runs.ts";
 import { NOT_ENCRYPTED, networkKind } from "#kinds/declared/network/network.ts";
 import { routeKind } from "#kinds/declared/network/route.ts";
+import { ruleKind, ruleOf } from "#kinds/declared/network/rule.ts";
 import { serviceKind } from "#kinds/declared/network/service.ts";
 import { dataOf, incomingFilesOf, userOf, volumeKind } from "#kinds/declared/volume.ts";
 import type { Kind, KindMessage, ObjectOf } from "#kinds/kind.ts";
 import { withStatus } from "#kinds/plan-object.ts";
+import { selects } from "#model/network/plan-connection.ts";
 import { countText, someNames } from "#view/counts.ts";
 import { minuteText, timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
+import { isOfRunningApply } from "../apply/run/lineage.ts";
 import { dueTimesOf } from "../backup/due-times.ts";
-import { findGroupProblems, findRouteProblems, findServiceProblems } from "./find-group-problems.ts";
+import { findGroupProblems } from "./find-group-problems.ts";
+import { findRouteProblems, findServiceProblems } from "./find-service-problems.ts";
 import { describeMissingCopy, diskNodesOf, lostNodesOf } from "./find-vm-problems.ts";
 import { type Finding, grace, NAMED, type Survey } from "./finding.ts";
-import { about, findWarnings } from "./object-findings.ts";
+import { about, findWarnings, ownersIn } from "./object-findings.ts";
 
 /** Backups wait for each other, and a large one takes a while. */
 const LATE_BACKUP_MS = 3_600_000;
@@ -38,6 +43,7 @@ const finders = new Map([
   finder(groupKind, findGroupProblems),
   finder(serviceKind, findServiceProblems),
   finder(routeKind, findRouteProblems),
+  finder(ruleKind, findRuleProblems),
   finder(jobKind, findJobProblems),
   finder(volumeKind, findVolumeProblems),
   finder(certificateKind, findCertificateProblems),
@@ -74,17 +80,36 @@ function findJobProblems(_survey: Survey, job: ObjectOf<Job>): readonly Finding[
   }));
 }
 
-function findVolumeProblems({ view }: Survey, volume: ObjectOf<Volume>): readonly Finding[] {
-  const vm = userOf(view, volume)?.vm;
+function findVolumeProblems(survey: Survey, volume: ObjectOf<Volume>): readonly Finding[] {
+  const vm = userOf(survey.view, volume)?.vm;
   const data = dataOf(volume);
   const nodeIds = [...data.diskSets.map(({ nodeId }) => nodeId), ...(vm === undefined ? [] : diskNodesOf(vm))];
   const isCopying = incomingFilesOf(data).length > 0 || vm?.placement?.diskCopy?.state === "copying";
-  return findWarnings(volumeKind, volume).map((finding) => {
-    if (volume.status?.hasAllCopies === true) return finding;
-    if (finding.severity === "failure") return { ...finding, nodeIds };
+  // The copy is made when the VM runs. A VM that does not get there is a problem of its own.
+  const awaitsVm = vm?.intent.desiredState === "running" && !["running", "lost"].includes(vm.status.state);
+  return findWarnings(volumeKind, volume).flatMap((finding): Finding | [] => {
+    const hasAllCopies = volume.status?.hasAllCopies === true;
+    if (finding.severity === "failure") return hasAllCopies ? finding : { ...finding, nodeIds };
+    // Its data is on the way to its VM.
+    if (hasAllCopies) return { ...finding, graceMs: grace.inProgressMs };
     const title = `Volume ${volume.metadata.name} has no second copy`;
-    return { ...finding, ...describeMissingCopy(isCopying), title, nodeIds };
+    const missing = { ...finding, ...describeMissingCopy(survey, nodeIds, isCopying), title };
+    return awaitsVm && !survey.isOpen(missing) ? [] : missing;
   });
+}
+
+/** A group that is scaled to zero, and a job between its runs, have no VM that the rule could match. */
+function findRuleProblems({ view }: Survey, rule: ObjectOf<Rule>): readonly Finding[] {
+  const findings = findWarnings(ruleKind, rule);
+  if (findings.length === 0 || isOfRunningApply(view, rule.metadata.updated ?? rule.metadata.created)) return [];
+  const { from, to } = ruleOf(rule);
+  const owners = [...ownersIn(view, groupKind, rule), ...ownersIn(view, jobKind, rule)];
+  const isMatched = (selector: typeof from, count = 0): boolean =>
+    count > 0 ||
+    selector === "outside" ||
+    selector.length === 0 ||
+    owners.some(({ labels }) => selects(selector, labels));
+  return isMatched(from, rule.status?.sourceCount) && isMatched(to, rule.status?.targetCount) ? [] : findings;
 }
 
 function findCertificateProblems(_survey: Survey, certificate: ObjectOf<Certificate>): readonly Finding[] {

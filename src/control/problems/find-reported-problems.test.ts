@@ -34,7 +34,7 @@ function checksOf(answers: Answers): NodeChecks {
 }
 
 function find(answers: Answers) {
-  const survey = { view, nowMs: NOW_MS, projects: ["default"], isOpen: () => false };
+  const survey = { view, nowMs: NOW_MS, projects: ["default"], isRecovering: false, isOpen: () => false };
   return findReportedProblems(survey, checksOf(answers)).map(toProblem);
 }
 

@@ -111,7 +111,7 @@ function findFullGuests(view: StoreView, [node, { fillingGuests }]: Answer): rea
   return fillingGuests.flatMap(({ vmId, fileSystems }) => {
     const vm = view.vm(vmId);
     if (vm?.placement?.nodeId !== node.id) return [];
-    const { project, name } = vm.intent;
+    const { project, name, owner } = vm.intent;
     const message = listedVmToMessage(vm);
     const volumeAt = (mountPoint: string) => message.volumes.find(({ path }) => path === mountPoint)?.name;
     return Array.from(
@@ -129,6 +129,7 @@ function findFullGuests(view: StoreView, [node, { fillingGuests }]: Answer): rea
           reason: sentences(...parts.map(([state]) => state)),
           advice: sentences(...parts.map(([, remedy]) => remedy)),
           path: volume === undefined ? vmPath(name) : objectPath(volumeKind, volume),
+          sharedCause: owner && { key: owner.id, predicates: ["runs out of disk space", "run out of disk space"] },
           // A volume with a maximum grows within this time.
           graceMs: isFull ? grace.certainMs : TWO_CHECKS_MS,
         };
@@ -173,6 +174,10 @@ function findFailingTasks(view: StoreView, [node, { tasks }]: Answer, silentIds:
       response: "The node keeps trying, and its other work goes on.",
       advice: `\`blixard node get ${node.id}\` lists the tasks with their errors.`,
       graceMs: FAILING_TASK_MS,
+      sharedCause: {
+        key: `${task.name} ${task.errorCode}`,
+        predicates: ["has a failing background task", "have a failing background task"],
+      },
       causes: tasks.every(({ errorCode }) => errorCode === "DISK_FULL")
         ? [{ ...aboutNode(node), kind: "disk_filling" }]
         : [],

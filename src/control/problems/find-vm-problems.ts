@@ -6,19 +6,33 @@ import { backupPolicyKind } from "#kinds/declared/backup/backup-policy.ts";
 import { newest } from "#kinds/declared/backup/backup-records.ts";
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { whyVmHasNoCopy } from "#kinds/declared/volume.ts";
+import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { failsCheck } from "#model/network/serving.ts";
-import { describeCrashes } from "#model/vm/crash-loop.ts";
+import { describeCrashes, isAboutRestart } from "#model/vm/crash-loop.ts";
+import { isFaultOfGuest } from "#model/vm/vm-exit.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import { UNHEALTHY, type Vm } from "#model/vm/vm.ts";
 import { vmPath } from "#view/paths.ts";
 import { summarizeBackups } from "../backup/explain-backups.ts";
-import { type Finding, grace, type Identity, sentences, type Survey } from "./finding.ts";
+import { isUnplaced } from "./absence.ts";
+import {
+  type Finding,
+  grace,
+  type Identity,
+  sentences,
+  type SharedCause,
+  sharedWarning,
+  type Survey,
+} from "./finding.ts";
 
 type OfVm = Omit<Finding, "project" | "subject" | "path">;
 
 export const RESTARTS = "The cluster starts it again after each exit, with a pause that grows to 5 minutes.";
 export const PROGRAM_RESTARTS =
   "The guest runs on, and starts the program again, with a pause that grows to 30 seconds.";
+
+/** A large image can take a while to arrive, and a node launches only a few VMs at once. */
+const PREPARATION_MS = 2 * grace.inProgressMs;
 
 const finders: readonly ((survey: Survey, vm: Vm) => OfVm | undefined)[] = [
   findFailedRelease,
@@ -52,6 +66,25 @@ export function lostNodesOf({ placement, status }: Vm): readonly (string | undef
 /** Returns the nodes that have or had its disks. */
 export function diskNodesOf({ placement }: Vm): readonly (string | undefined)[] {
   return [placement?.diskCopy?.toNodeId, ...(placement?.diskSets ?? []).map(({ nodeId }) => nodeId)];
+}
+
+/** Returns what keeps the VM from running, as far as that would stop other VMs too. It lasts between two attempts. */
+export function sharedCauseOf(vm: Vm): SharedCause | undefined {
+  const { intent, status } = vm;
+  if (isUnplaced(vm)) return { key: `unplaced ${status.reason}`, predicates: ["waits for a node", "wait for a node"] };
+  if (status.state === "paused")
+    return { key: `${status.reason} ${status.nodeId}`, predicates: ["is halted", "are halted"] };
+  if (status.state === "lost") return undefined;
+  const exit = status.lastExit?.requested === true ? undefined : status.lastExit;
+  // Different programs often come from one image, and each fails for its own reason.
+  const { commandLine, entrypoint, command } = intent.spec;
+  const program = JSON.stringify([intent.imageDigest, commandLine, entrypoint, command]);
+  if (exit?.cause === "start_failed")
+    return { key: `start ${intent.imageDigest}`, predicates: ["cannot start", "cannot start"] };
+  if (exit !== undefined && (isFaultOfGuest(exit) || status.state === "failed"))
+    return { key: `${exit.cause} ${exit.exitCode} ${program}`, predicates: ["fails", "fail in the same way"] };
+  if (failsCheck(status)) return { key: `check ${program}`, predicates: ["is not ready", "do not become ready"] };
+  return undefined;
 }
 
 function shouldRunAlone({ intent }: Vm): boolean {
@@ -94,6 +127,7 @@ function findCrashLoop({ nowMs }: Survey, vm: Vm): OfVm | undefined {
     sinceMs: crashes.sinceMs,
     graceMs: grace.certainMs,
     causes: [identityOfVm(vm, "release_failed")],
+    sharedCause: crashes.isOfProgram ? undefined : sharedCauseOf(vm),
     evidence: logOf(vm),
   };
 }
@@ -109,12 +143,13 @@ function findDown(survey: Survey, vm: Vm): OfVm | undefined {
     kind: "down",
     severity: "failure",
     reason: status.message || status.reason,
+    graceMs: grace.outageMs,
     ...texts,
     title: `VM ${name} ${texts.title}`,
     traceId: (status.state === "pending" ? vm.placement?.move?.trace : undefined)?.traceId ?? traceIdOfRequest(vm),
     // The time of a lost VM is that of its last report.
-    sinceMs: status.state === "lost" ? undefined : status.stateTimeMs,
-    graceMs: failsCheck(status) && status.reason !== UNHEALTHY ? grace.inProgressMs : grace.outageMs,
+    sinceMs: status.state === "lost" ? undefined : Math.max(status.stateTimeMs, startRequestTimeOf(vm)),
+    sharedCause: sharedCauseOf(vm),
     causes: [identityOfVm(vm, "release_failed")],
     nodeIds: lostNodesOf(vm),
     evidence: hasEnded ? logOf(vm) : undefined,
@@ -125,9 +160,16 @@ function traceIdOfRequest({ intent }: Vm): string | undefined {
   return intent.operations[0]?.trace?.traceId;
 }
 
-type DownTexts = Pick<Finding, "title" | "response" | "advice">;
+/** A VM without a node keeps the time of its state while it is stopped. */
+function startRequestTimeOf({ intent }: Vm): number {
+  return intent.operations.find(({ kind }) => kind === "start")?.timeMs ?? 0;
+}
 
-function describeDown({ intent: { name }, placement, status }: Vm): DownTexts | undefined {
+type DownTexts = Pick<Finding, "title" | "response" | "advice"> & { readonly graceMs?: number };
+
+function describeDown(vm: Vm): DownTexts | undefined {
+  const { status } = vm;
+  const { name } = vm.intent;
   const explain = `\`blixard explain vm ${name}\``;
   const logs = `\`blixard vm logs ${name}\``;
   if (status.nextRestartTimeMs !== undefined)
@@ -137,44 +179,56 @@ function describeDown({ intent: { name }, placement, status }: Vm): DownTexts | 
     return { title: "has failed", response: "The cluster does not start it again.", advice };
   }
   if (status.state === "lost") return { title: "is lost", advice: `${explain} shows what it waits for.` };
-  if (status.state === "pending" && (placement?.refusals.length ?? 0) > 0) {
+  if (isUnplaced(vm)) {
     const advice = `Ask for less, delete a VM, or add a node. ${explain} shows what each node lacks.`;
     return { title: "waits for a node", response: "The cluster places it as soon as a node is suitable.", advice };
   }
-  if (failsCheck(status)) return { title: "does not become ready", advice: `${logs} shows what it has printed.` };
-  return undefined;
+  if (status.state === "paused" && (status.reason === "disk_full" || status.reason === "disk_error")) {
+    const response = "Its guest continues when the disk of its node works again.";
+    return { title: "is halted", response, advice: `Check the disk of its node. ${explain} shows more.` };
+  }
+  if (!failsCheck(status)) return undefined;
+  const graceMs = status.reason === UNHEALTHY ? grace.outageMs : grace.inProgressMs;
+  return { title: "does not become ready", advice: `${logs} shows what it has printed.`, graceMs };
 }
 
-/** An attempt to start it does not end the problem. Only its success does. */
+/** An attempt to start it does not end the problem. Only its success does. The node limits the time of a boot. */
 function describeAttempt({ isOpen }: Survey, vm: Vm): DownTexts | undefined {
-  const isStarting = ["pending", "scheduled", "preparing", "starting"].includes(vm.status.state);
-  if (!isStarting || !isOpen(identityOfVm(vm, "down"))) return undefined;
+  const { state } = vm.status;
+  const isPrepared = ["pending", "scheduled", "preparing"].includes(state);
+  if (!isPrepared && !(state === "starting" && isOpen(identityOfVm(vm, "down")))) return undefined;
   const advice = `\`blixard explain vm ${vm.intent.name}\` shows what has happened to it.`;
-  return { title: "does not run yet", response: "The cluster is starting it.", advice };
+  return { title: "does not run yet", response: "The cluster is starting it.", advice, graceMs: PREPARATION_MS };
 }
 
 /** A volume that needs the copy has a problem of its own. */
-function findMissingCopy({ view, isOpen }: Survey, vm: Vm): OfVm | undefined {
+function findMissingCopy(survey: Survey, vm: Vm): OfVm | undefined {
+  const { view, isOpen } = survey;
   const { intent, placement, status } = vm;
   if (intent.spec.diskCopies < 2 || intent.desiredState !== "running") return undefined;
   const copyNodeId = completeDiskCopy(placement)?.toNodeId;
   if (copyNodeId !== undefined && view.node(copyNodeId)?.alive === true) return undefined;
   if (status.state !== "running" && !isOpen(identityOfVm(vm, "copy_missing"))) return undefined;
   return {
-    ...describeMissingCopy(placement?.diskCopy?.state === "copying"),
+    ...describeMissingCopy(survey, diskNodesOf(vm), placement?.diskCopy?.state === "copying"),
     title: `VM ${intent.name} has no second copy`,
     reason: whyVmHasNoCopy(vm, copyNodeId === undefined ? [] : [copyNodeId]),
-    nodeIds: diskNodesOf(vm),
   };
 }
 
-export function describeMissingCopy(isCopying: boolean) {
+/** @param nodeIds of the nodes that have or had the data */
+export function describeMissingCopy({ view }: Survey, nodeIds: readonly (string | undefined)[], isCopying: boolean) {
+  const nodes = nodeIds.flatMap((id) => view.node(id ?? "") ?? []);
+  const followsLoss = !isCopying && nodes.some((node) => !node.removed && !isAnswering(node));
   return {
     kind: "copy_missing",
     severity: "warning",
     response: isCopying ? "The cluster is making one." : "The cluster makes one as soon as it can.",
     advice: `Until then, the loss of one node loses the data.${isCopying ? "" : " Check that another node answers and has room: `blixard node list`."}`,
-    graceMs: isCopying ? grace.inProgressMs : grace.usualMs,
+    // The problem of a lost node soon names the copies that it has cost.
+    graceMs: followsLoss ? grace.usualMs : grace.inProgressMs,
+    nodeIds,
+    sharedCause: { key: "copies", predicates: ["has no second copy", "have no second copy"] },
   } as const;
 }
 
@@ -197,19 +251,22 @@ function findWarnings(_survey: Survey, vm: Vm): OfVm | undefined {
   const { intent, placement } = vm;
   const { migration } = placement ?? {};
   const found = olderDisksOf(placement).find(({ state }) => state === "found");
-  // A failed release is a problem of its own.
-  const ofNode = warningsOf(intent.release === undefined ? vm : { ...vm, intent: { ...intent, release: undefined } });
+  // A failed release is a problem of its own, and so is a program that keeps failing. One may fail while the guest boots.
+  const judged = intent.release === undefined ? vm : { ...vm, intent: { ...intent, release: undefined } };
+  const ofNode = warningsOf(judged).filter((warning) => !isAboutRestart(warning));
   const hasNotMoved = migration !== undefined && migration.failure !== "" && migration.isCancelled !== true;
   if (ofNode.length === 0 && found === undefined && !hasNotMoved) return undefined;
+  const reason = sentences(
+    ...ofNode,
+    hasNotMoved && `It has not moved to ${migration.toNodeId}: ${migration.failure}`,
+    found && `It has other disks on ${found.nodeId}, which may be newer. \`blixard trash list\` shows them`,
+  );
   return {
     kind: "unhealthy",
     severity: "warning",
     title: `VM ${intent.name} needs attention`,
-    reason: sentences(
-      ...ofNode,
-      hasNotMoved && `It has not moved to ${migration.toNodeId}: ${migration.failure}`,
-      found && `It has other disks on ${found.nodeId}, which may be newer. \`blixard trash list\` shows them`,
-    ),
+    reason,
+    sharedCause: sharedWarning(reason),
     advice: `\`blixard explain vm ${intent.name}\` shows what has happened to it.`,
     traceId: hasNotMoved ? migration.trace?.traceId : undefined,
     graceMs: grace.usualMs,
@@ -238,6 +295,7 @@ function findFailedBackup({ view }: Survey, vm: Vm): OfVm | undefined {
     traceId: job.created?.trace?.traceId,
     graceMs: grace.usualMs,
     causes: causes.map((subject) => ({ kind: "unhealthy", project, subject })),
+    sharedCause: { key: `${job.target} ${failure}`, predicates: ["has a failed backup", "have failed backups"] },
     nodeIds: vm.status.state === "lost" ? lostNodesOf(vm) : [],
   };
 }

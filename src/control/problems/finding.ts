@@ -9,6 +9,7 @@ export type ProblemKind =
   | "no_quorum"
   | "no_leader"
   | "store_alarm"
+  | "cluster_down"
   | "node_down"
   | "daemon_silent"
   | "node_warning"
@@ -41,8 +42,16 @@ export interface Identity {
   /** It is `OF_CLUSTER` or the name of a project. */
   readonly project: string;
   readonly subject: Subject;
-  /** Each failed release is news, and the silence of one must not cover the next. */
-  readonly attempt?: number | undefined;
+  /** Each failed release is news, and the silence of one must not cover the next. A summary has its cause here. */
+  readonly attempt?: number | string | undefined;
+}
+
+/** The findings of one kind in one project become a single problem if they have the same key. */
+export interface SharedCause {
+  /** A later finding with this key makes no message of its own, so it must name a real cause, and not just a symptom. */
+  readonly key: string;
+  /** These end the title of the summary, for one subject and for several: "waits for a node", "wait for a node". */
+  readonly predicates: readonly [one: string, many: string];
 }
 
 /** `Problem` in the API describes the texts. They need neither a final period nor the project in their commands. */
@@ -60,6 +69,9 @@ export interface Finding extends Identity {
   readonly graceMs: number;
   /** It follows from the first of these that is found too. */
   readonly causes?: readonly Identity[] | undefined;
+  readonly sharedCause?: SharedCause | undefined;
+  /** It stands for this many findings. */
+  readonly partCount?: number | undefined;
   /** It follows from the loss of one of these nodes, if one is down. */
   readonly nodeIds?: readonly (string | undefined)[] | undefined;
   readonly evidence?: EvidenceQuery | undefined;
@@ -82,6 +94,8 @@ export interface Survey {
   readonly view: StoreView;
   readonly nowMs: number;
   readonly projects: readonly string[];
+  /** The whole cluster has just come back. Its nodes and guests get time to follow. */
+  readonly isRecovering: boolean;
   /** Finders use it to keep a problem open between two attempts of the cluster. */
   readonly isOpen: (problem: Identity) => boolean;
 }
@@ -109,6 +123,11 @@ export function problemIdOf({ kind, project, subject, attempt = 0 }: Identity): 
   const topic = kind === "crash_loop" ? "down" : kind;
   const parts = [topic, project, subject.kind, subject.name, attempt];
   return createHash("sha256").update(parts.join("/")).digest("hex").slice(0, ID_LENGTH);
+}
+
+/** Warnings with the same words have the same cause. */
+export function sharedWarning(reason: string): SharedCause {
+  return { key: reason, predicates: ["needs attention", "need attention"] };
 }
 
 export function capitalized(text: string): string {

@@ -27,10 +27,18 @@ export function listProblems(view: StoreView, nowMs: number, query: ProblemQuery
     return project !== undefined && sees(project);
   };
   const silences = new Map(listSilences(view, nowMs, sees).map((each) => [`${each.project} ${each.target}`, each]));
+  const ownSilenceOf = (problem: Problem): Silence | undefined =>
+    targetsOf(problem).flatMap((target) => silences.get(`${problem.project} ${target}`) ?? [])[0];
+  const parts = Map.groupBy(silences.size === 0 ? [] : records.filter(isOpen), ({ causedBy }) => causedBy);
+  /** A summary is silent while all its parts are. */
+  function silenceOfParts({ id, partCount }: Problem): Silence | undefined {
+    const all = (partCount === 0 ? [] : (parts.get(id) ?? [])).map(ownSilenceOf);
+    return all.includes(undefined) ? undefined : all[0];
+  }
   return records
     .filter((problem) => sees(problem.project) && (withConsequences || !seesCause(problem)))
     .map((problem) => {
-      const [silence] = targetsOf(problem).flatMap((target) => silences.get(`${problem.project} ${target}`) ?? []);
+      const silence = ownSilenceOf(problem) ?? silenceOfParts(problem);
       return { rank: rankOf(problem), problem: silence && isOpen(problem) ? { ...problem, silence } : problem };
     })
     .toSorted((left, right) => (left.rank < right.rank ? -1 : 1))

@@ -1,5 +1,9 @@
 /** Makes findings from what the declaration of a kind says about an object. Pure. */
+import type { Group } from "#gen/api/blixard/v1/group_pb.ts";
+import type { Job } from "#gen/api/blixard/v1/job_pb.ts";
 import { type Kind, type KindMessage, nounOf, type ObjectOf } from "#kinds/kind.ts";
+import { labelsOfVms } from "#kinds/vm-settings.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
 import { objectPath } from "#view/paths.ts";
 import { capitalized, type Finding, grace, NAMED, type ProblemKind, sentences } from "./finding.ts";
 
@@ -29,4 +33,17 @@ export function findWarnings<T extends KindMessage>(
       graceMs: isFailing ? grace.outageMs : grace.usualMs,
     },
   ];
+}
+
+/** Returns the groups or jobs whose VMs are in the network of a service or a rule, also if they have none now. */
+export function ownersIn<T extends Group | Job>(
+  view: StoreView,
+  kind: Kind<T>,
+  { metadata: { project }, spec }: ObjectOf & { readonly spec: { readonly network: string } },
+): readonly { readonly owner: ObjectOf<T>; readonly labels: Readonly<Record<string, string>> }[] {
+  return Array.from(view.objects(kind, { project })).flatMap((owner) => {
+    const network = owner.spec.vm?.network?.kind;
+    const isInside = network?.case === "private" && network.value.network === spec.network;
+    return isInside ? { owner, labels: labelsOfVms(kind, owner) } : [];
+  });
 }

@@ -5,6 +5,8 @@
  *
  * A problem gets its cause when it opens, so a later failure never hides an earlier one. It ends with that cause. If it
  * is still found then, its grace begins again: what follows from a lost node usually passes soon after its return.
+ *
+ * Problems without a cause may join a summary at any time, and end when they no longer share its cause.
  */
 import { equals } from "@bufbuild/protobuf";
 import { type Problem, type ProblemEvidence, ProblemSchema } from "#gen/api/blixard/v1/problem_pb.ts";
@@ -16,6 +18,7 @@ import type { ProblemChange } from "#store/repositories/problem-repository.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { type Finding, joinEvidence, NAMED, problemIdOf, sentences } from "./finding.ts";
 import { isOfPresentProject, isOpen, OF_CLUSTER, projectIdOf } from "./list-problems.ts";
+import { countParts, manySubjectsOf, summarize, summaryIdOf } from "./summaries.ts";
 import { toProblem } from "./to-problem.ts";
 
 export const problemLimits = {
@@ -50,6 +53,8 @@ interface Lasting {
   readonly finding: Finding;
   readonly causedBy: string;
   readonly startTimeMs: number;
+  /** A summary shows the evidence of the part with this ID. */
+  readonly exampleId?: string;
 }
 
 /** Returns the records of the open problems by their IDs. */
@@ -58,13 +63,13 @@ export function openProblemsOf(view: StoreView): ReadonlyMap<string, Stored> {
   return new Map(open.map((record) => [record.value.id, record]));
 }
 
-/** Gives each finding its ID, and keeps to `openOfKind`. Problems that are open already come first. */
+/** Gives each finding its ID, and keeps to `openOfKind`. Problems that are open already come first, and then failures. */
 export function indexFindings(findings: readonly Finding[], open: ReadonlyMap<string, unknown>): Facts["findings"] {
   const indexed = new Map<string, Finding>();
   for (const group of Map.groupBy(findings, ({ project, kind }) => `${project} ${kind}`).values()) {
     const entries = group.map((finding) => [problemIdOf(finding), finding] as const);
     const { known = [], fresh = [] } = Object.groupBy(entries, ([id]) => (open.has(id) ? "known" : "fresh"));
-    const ordered = [...known, ...fresh];
+    const ordered = [...known, ...fresh.toSorted(([, left], [, right]) => left.severity.localeCompare(right.severity))];
     for (const [id, finding] of ordered.slice(0, problemLimits.openOfKind)) indexed.set(id, finding);
     const rest = countRest(ordered.slice(problemLimits.openOfKind).map(([, finding]) => finding));
     if (rest !== undefined) indexed.set(problemIdOf(rest), rest);
@@ -75,17 +80,19 @@ export function indexFindings(findings: readonly Finding[], open: ReadonlyMap<st
 function countRest(findings: readonly Finding[]): Finding | undefined {
   const [first] = findings;
   if (first === undefined) return undefined;
-  const { kind, project, title, reason, advice, causes, graceMs } = first;
+  const { kind, project, title, reason, advice, causes, graceMs, sharedCause } = first;
   return {
     kind,
     project,
-    subject: { kind: project === OF_CLUSTER ? "node" : "project", name: "" },
+    subject: manySubjectsOf(project),
     severity: findings.some(({ severity }) => severity === "failure") ? "failure" : "warning",
     title: `${findings.length.toLocaleString("en")} more problems are of the kind ${kind}`,
     reason: sentences(`This is one of them: ${title}`, reason),
     advice,
     path: first.path.replace(/(?<=.)\/.*/, ""),
     causes,
+    sharedCause: findings.every((other) => other.sharedCause?.key === sharedCause?.key) ? sharedCause : undefined,
+    partCount: findings.length,
     graceMs,
   };
 }
@@ -93,13 +100,20 @@ function countRest(findings: readonly Finding[]): Finding | undefined {
 export function planProblems(facts: Facts): readonly ProblemChange[] {
   const { view, nowMs } = facts;
   const open = openProblemsOf(view);
-  const lasting = findLasting(facts, open);
+  const lastEndsMs = new Map<string, number>();
+  for (const { value } of view.problems.values())
+    lastEndsMs.set(value.id, Math.max(lastEndsMs.get(value.id) ?? 0, timeFromMessage(value.endTime)));
+  const lasting = withSummaries(facts, findLasting(facts, open, lastEndsMs), open, lastEndsMs);
   const consequences = Map.groupBy(lasting, ([, { causedBy }]) => causedBy);
   const consequencesOf = (id: string): readonly Finding[] =>
-    (consequences.get(id) ?? []).flatMap(([childId, { finding }]) => [finding, ...consequencesOf(childId)]);
+    (consequences.get(id) ?? []).flatMap(([childId, { finding }]) => [
+      // A summary names its parts in its title.
+      ...(lasting.get(id)?.exampleId === undefined ? [finding] : []),
+      ...consequencesOf(childId),
+    ]);
   const directory = projectDirectoryOf(view);
   const changes: ProblemChange[] = [];
-  for (const [id, { finding, causedBy, startTimeMs }] of lasting) {
+  for (const [id, { finding, causedBy, startTimeMs, exampleId }] of lasting) {
     const previous = open.get(id);
     const projectId = projectIdOf(view, finding.project);
     if (projectId === undefined) continue;
@@ -110,24 +124,45 @@ export function planProblems(facts: Facts): readonly ProblemChange[] {
       ...toProblem({ ...whole, reason, sinceMs: startTimeMs }),
       causedBy,
       projectId,
-      evidence: joinEvidence(facts.evidenceOf(id) ?? previous?.value.evidence, finding.storedEvidence),
+      partCount: exampleId === undefined ? 0 : (finding.partCount ?? 0),
+      evidence: joinEvidence(
+        facts.evidenceOf(exampleId ?? id) ?? open.get(exampleId ?? id)?.value.evidence,
+        finding.storedEvidence,
+      ),
     };
     if (previous === undefined || !equals(ProblemSchema, previous.value, next)) changes.push({ previous, next });
   }
+  const unknown = open.values().filter(({ value }) => !facts.findings.has(value.id) && facts.isUnknown(value));
+  const staying = new Set(
+    unknown.flatMap(({ value: { id, causedBy } }) => (isSummary(open.get(causedBy)) ? [id, causedBy] : [id])),
+  );
   for (const [id, previous] of open) {
-    if (lasting.has(id) || (!facts.findings.has(id) && facts.isUnknown(previous.value))) continue;
-    const endTime = timeToMessage(Math.max(nowMs, timeFromMessage(previous.value.startTime)));
+    if (lasting.has(id) || staying.has(id)) continue;
+    const endTime = timeToMessage(
+      Math.max(endTimeOf(facts, previous.value), timeFromMessage(previous.value.startTime)),
+    );
     changes.push({ previous, next: { ...previous.value, endTime } });
   }
   return [...changes, ...findObsolete(view, nowMs).map((previous) => ({ previous, next: undefined }))];
 }
 
-/** Returns the problems that are open after this pass. */
-function findLasting(facts: Facts, open: ReadonlyMap<string, Stored>): ReadonlyMap<string, Lasting> {
-  const { view, nowMs, findings } = facts;
-  const lastEndsMs = new Map<string, number>();
-  for (const { value } of view.problems.values())
-    lastEndsMs.set(value.id, Math.max(lastEndsMs.get(value.id) ?? 0, timeFromMessage(value.endTime)));
+/** The problem of a downtime stays on the list for a while, but was over when the cluster came back. */
+function endTimeOf({ view, nowMs }: Facts, { kind, startTime }: Problem): number {
+  const gap = view.measuredTime?.gap;
+  return kind === "cluster_down" && gap?.startTimeMs === timeFromMessage(startTime) ? gap.endTimeMs : nowMs;
+}
+
+function isSummary(record: Stored | undefined): boolean {
+  return record !== undefined && record.value.partCount > 0;
+}
+
+/** Returns the findings that are open after this pass. */
+function findLasting(
+  facts: Facts,
+  open: ReadonlyMap<string, Stored>,
+  lastEndsMs: ReadonlyMap<string, number>,
+): ReadonlyMap<string, Lasting> {
+  const { nowMs, findings } = facts;
   const decided = new Map<string, Lasting | undefined>();
 
   function lasts(id: string): boolean {
@@ -144,15 +179,20 @@ function findLasting(facts: Facts, open: ReadonlyMap<string, Stored>): ReadonlyM
     const causes = (finding.causes ?? []).map(problemIdOf).filter((cause) => findings.has(cause));
     const known = open.get(id)?.value;
     if (known !== undefined) {
-      const causedBy = known.causedBy && [known.causedBy, ...causes].find(lasts);
+      const isPart = isSummary(open.get(known.causedBy));
+      if (isPart && summaryIdOf(finding) !== known.causedBy) return undefined;
+      const causedBy = isPart ? "" : known.causedBy && [known.causedBy, ...causes].find(lasts);
       return causedBy === undefined ? undefined : { finding, causedBy, startTimeMs: timeFromMessage(known.startTime) };
     }
     const seenMs = facts.dueSinceMs(id, finding);
     if (seenMs === undefined) return undefined;
     const causedBy = causes.find(lasts) ?? "";
     if (causedBy === "" && causes.length > 0 && nowMs - seenMs < finding.graceMs + WAIT_FOR_CAUSE_MS) return undefined;
+    const lastEndMs = lastEndsMs.get(id) ?? 0;
+    // A time from before the last end belongs to that occurrence. It would hide the pause by which flapping is known.
+    const sinceMs = finding.sinceMs !== undefined && finding.sinceMs > lastEndMs ? finding.sinceMs : seenMs;
     // The start is a part of the record's key, so it must come after the end of the last time.
-    const startTimeMs = Math.max(Math.min(finding.sinceMs || seenMs, nowMs), (lastEndsMs.get(id) ?? 0) + 1);
+    const startTimeMs = Math.max(Math.min(sinceMs, nowMs), lastEndMs + 1);
     return { finding, causedBy, startTimeMs: Math.round(startTimeMs) };
   }
 
@@ -160,9 +200,43 @@ function findLasting(facts: Facts, open: ReadonlyMap<string, Stored>): ReadonlyM
   return new Map(decided.entries().flatMap(([id, each]) => (each === undefined ? [] : [[id, each] as const])));
 }
 
+/** Parts that are still within their grace count too, so that the first of many makes no message of its own. */
+function withSummaries(
+  { findings }: Facts,
+  lasting: ReadonlyMap<string, Lasting>,
+  open: ReadonlyMap<string, Stored>,
+  lastEndsMs: ReadonlyMap<string, number>,
+): ReadonlyMap<string, Lasting> {
+  const hasCause = (id: string, { causes = [] }: Finding): boolean =>
+    lasting.has(id) ? lasting.get(id)?.causedBy !== "" : causes.some((cause) => findings.has(problemIdOf(cause)));
+  const candidates = findings.entries().filter(([id, finding]) => finding.sharedCause && !hasCause(id, finding));
+  const all = new Map(lasting);
+  for (const [id = "", parts] of Map.groupBy(candidates, ([, finding]) => summaryIdOf(finding))) {
+    const found = parts.map(([, finding]) => finding);
+    const due = parts.flatMap(([partId]) => lasting.get(partId) ?? []);
+    const [example] = due.toSorted((left, right) => compareExamples(left.finding, right.finding));
+    const known = open.get(id)?.value;
+    if (example === undefined || (known === undefined && countParts(found) === 1)) continue;
+    const firstMs = due.reduce((least, { startTimeMs }) => Math.min(least, startTimeMs), Infinity);
+    const startTimeMs = known ? timeFromMessage(known.startTime) : Math.max(firstMs, (lastEndsMs.get(id) ?? 0) + 1);
+    const finding = summarize(example.finding, found);
+    all.set(id, { finding, causedBy: "", startTimeMs, exampleId: problemIdOf(example.finding) });
+    for (const part of due) all.set(problemIdOf(part.finding), { ...part, causedBy: id });
+  }
+  return all;
+}
+
+/** The example stays the same from pass to pass, and is about a single subject. */
+function compareExamples({ subject: left }: Finding, { subject: right }: Finding): number {
+  return Number(left.name === "") - Number(right.name === "") || (left.name < right.name ? -1 : 1);
+}
+
 /** Most readers do not see the consequences, so their cause names them, and is as severe as the worst. */
 function withConsequences(finding: Finding, all: readonly Finding[]): Finding {
-  const others = all.filter(({ subject }) => subject.kind !== "node" || subject.name !== finding.subject.name);
+  // Each project has a problem of its own about a node or the cluster, which says the same.
+  const isEcho = ({ subject: { kind, name } }: Finding): boolean =>
+    (kind === "node" || kind === "cluster") && name === finding.subject.name;
+  const others = all.filter((other) => !isEcho(other));
   const isFailure = all.some(({ severity }) => severity === "failure");
   if (others.length === 0) return finding;
   const titles = others

@@ -22,6 +22,7 @@ import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { nothingDone, outcomeOfBatch, planEach, type ReconcilePass, type Reconciler } from "../loop/reconciler.ts";
 import { findApplyProblems, withFailedApplies } from "./find-apply-problems.ts";
 import { findClusterProblems } from "./find-cluster-problems.ts";
+import { findDowntime, isRecovering } from "./find-downtime.ts";
 import { withLostNodes } from "./find-lost-nodes.ts";
 import { findObjectProblems } from "./find-object-problems.ts";
 import { findReportedProblems, isUnknown, type NodeChecks } from "./find-reported-problems.ts";
@@ -122,7 +123,9 @@ async function findAll(
 ): Promise<readonly Finding[]> {
   const projects = Array.from(pass.view().objects(projectKind), ({ metadata }) => metadata.name);
   const isOpen: Survey["isOpen"] = (problem) => open.size > 0 && open.has(problemIdOf(problem));
-  const now = (): Survey => ({ view: pass.view(), nowMs: clock.now(), projects, isOpen });
+  const known = { projects, isOpen, view: pass.view(), nowMs: clock.now() };
+  const lasting = { ...known, isRecovering: isRecovering(known) };
+  const now = (): Survey => ({ ...lasting, view: pass.view(), nowMs: clock.now() });
   const moved: Vm[] = [];
   const ofVms = await planEach(pass, pass.view().vms().toArray(), (vm) => {
     if (vm.placement?.move?.reason === "node_lost") moved.push(vm);
@@ -138,6 +141,7 @@ async function findAll(
   });
   const survey = now();
   const findings = [
+    ...findDowntime(survey),
     ...findClusterProblems(survey),
     ...(checks === undefined ? [] : findReportedProblems(survey, checks)),
     ...findApplyProblems(survey),

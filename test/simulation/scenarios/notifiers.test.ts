@@ -11,8 +11,8 @@ import { SIGNING_KEY } from "#test/support/receivers.ts";
 import { loseQuorum } from "../world/cluster.ts";
 import type { SimulatedMachine } from "../world/machine.ts";
 import { ailingGuests } from "../world/programs.ts";
-import type { Attempt } from "../world/receivers.ts";
 import { STORE } from "../world/remote-store.ts";
+import { createNotifier } from "./notifier-steps.ts";
 import { startWeb } from "./release-steps.ts";
 import { type Scene, scenario } from "./scene.ts";
 
@@ -29,29 +29,13 @@ const failed = (kind: FailureKind, retryAfterMs?: number): SendOutcome => ({
 
 const leaderOf = (scene: Scene): SimulatedMachine => scene.machine(scene.cluster.view().leader(CONTROL_ROLE)?.nodeId);
 
-async function createNotifier(scene: Scene, name = "ops", settings: object = { cluster: true }, project = "") {
-  const notifiers = scene.client(NotifierService);
-  const spec = { url: "https://chat.example.com/hook", format: "slack", ...settings };
-  await scene.settle(notifiers.createNotifier({ name, project, spec }));
-  const attempts = (): readonly Attempt[] =>
-    scene.cluster.receivers.attempts.filter(({ message }) => message.notifier.name === name);
-  const messages = () => attempts().filter(({ outcome }) => outcome.kind === "sent");
-  return {
-    attempts,
-    messages,
-    status: async () => (await notifiers.getNotifier({ name, project })).status,
-    /** Returns the kind of each problem, after a + if it has opened, and a - if it has ended. */
-    notices: () =>
-      messages().flatMap(({ message }) =>
-        message.notices.map(({ problem }) => `${problem?.endTime ? "-" : "+"}${problem?.kind}`),
-      ),
-  };
-}
-
+/** Each runs another program, so each is a problem of its own. */
 async function createFailingVms(scene: Scene, count: number, project = ""): Promise<void> {
   const names = Array.from({ length: count }, (_, index) => `vm-${index}`);
   const spec = { image: "small", memoryBytes: 2n ** 26n, restartPolicy: RestartPolicy.NEVER };
-  await scene.settle(Promise.all(names.map((name) => scene.vms.createVm({ name, project, spec }))));
+  await scene.settle(
+    Promise.all(names.map((name) => scene.vms.createVm({ name, project, spec: { ...spec, commandLine: name } }))),
+  );
   for (const { host } of scene.machines) for (const guest of [...host.guests.values()]) guest.end("crash");
 }
 

@@ -226,7 +226,7 @@ scenario("each failed release is a problem of its own, and a failed job is a par
   assert.notEqual(second?.id, first.id);
 });
 
-scenario("an apply whose release fails is one problem, until the next one succeeds", ALONE, async (scene) => {
+scenario("an apply whose release fails is one problem, until the file matches the cluster", ALONE, async (scene) => {
   runPrograms(scene.cluster);
   crashAfter(scene, 5000, (commandLine) => commandLine === "bad");
   const { apply, begin, ended } = filesIn(scene);
@@ -241,9 +241,18 @@ scenario("an apply whose release fails is one problem, until the next one succee
   const [problem = assert.fail()] = await list(scene);
   assert.partialDeepStrictEqual(problem, { kind: "apply_failed", response: "The cluster has taken its changes back." });
   assert.equal(problem.evidence?.logLine, "Error: the price is missing");
-  await apply(file("program=good again"));
+  await apply(table("network", "other"), { set: "other" });
+  await scene.pass();
+  assert.deepEqual(await titles(scene), [problem.title]);
+  assert.equal(await begin(file("program=good")), undefined);
   await scene.pass();
   assert.deepEqual([await titles(scene), await everSeen(scene)], [[], ["The apply of shop.toml has failed"]]);
+
+  await ended(await begin(file("bad")));
+  await untilProblem(scene);
+  await apply(file("program=good again"));
+  await scene.pass();
+  assert.deepEqual(await titles(scene), []);
 });
 
 scenario("a failed apply keeps the line of its log, although the canary's node is lost at once", async (scene) => {
@@ -264,36 +273,31 @@ scenario("a failed apply keeps the line of its log, although the canary's node i
   assert.equal(problem?.evidence?.logLine, "Error: the price is missing");
 });
 
-scenario(
-  "a route without a backend is one failure, whether its VM is stopped or none is selected",
-  ALONE,
-  async (scene) => {
-    await scene.client(NetworkService).createNetwork({ name: "shop", spec: { encryption: "off" } });
-    await scene.createVm("web", { ...IN_SHOP, labels: { app: "web" } });
-    const service = { network: "shop", select: ["app=web"], ports: ["80"] };
-    await scene.client(ServiceService).createService({ name: "web", spec: service });
-    await scene.client(RouteService).createRoute({ name: "shop", spec: { host: "shop.test", service: "web" } });
-    for (const [verb, reason] of [
-      ["stop", /web gets no connections: it is stopped/],
-      ["delete", /selects no VM/],
-    ] as const) {
-      await scene.change(verb, "web");
-      const [problem = assert.fail(), ...more] = await list(scene);
-      assert.deepEqual(
-        [problem.title, problem.severity, more],
-        ["Route shop has no backend", ProblemSeverity.FAILURE, []],
-      );
-      assert.match(problem.reason, reason);
-    }
-    await scene.createVm("next", { ...IN_SHOP, labels: { app: "web" } });
-    assert.deepEqual([await titles(scene), await everSeen(scene)], [[], ["Route shop has no backend"]]);
-  },
-);
+scenario("a route without a backend is one failure, unless its VM was stopped on purpose", ALONE, async (scene) => {
+  await scene.client(NetworkService).createNetwork({ name: "shop", spec: { encryption: "off" } });
+  await scene.createVm("web", { ...IN_SHOP, labels: { app: "web" } });
+  const service = { network: "shop", select: ["app=web"], ports: ["80"] };
+  await scene.client(ServiceService).createService({ name: "web", spec: service });
+  await scene.client(RouteService).createRoute({ name: "shop", spec: { host: "shop.test", service: "web" } });
+  await scene.change("stop", "web");
+  await scene.pass(MINUTE_MS);
+  assert.deepEqual(await everSeen(scene), []);
 
-scenario("a missing copy lasts until a node has it", { nodes: 2 }, async (scene) => {
+  await scene.change("delete", "web");
+  await scene.pass();
+  const [problem = assert.fail(), ...more] = await list(scene);
+  assert.deepEqual([problem.title, problem.severity, more], ["Route shop has no backend", ProblemSeverity.FAILURE, []]);
+  assert.match(problem.reason, /selects no VM/);
+  await scene.createVm("next", { ...IN_SHOP, labels: { app: "web" } });
+  assert.deepEqual([await titles(scene), await everSeen(scene)], [[], ["Route shop has no backend"]]);
+});
+
+scenario("a missing copy is a problem after five minutes, until a node has it", { nodes: 2 }, async (scene) => {
   const spare = scene.otherThan(leaderOf(scene));
   await scene.nodes.cordonNode({ node: spare.id });
   await scene.createVm("db", WITH_COPY);
+  await scene.pass(4.5 * MINUTE_MS);
+  assert.deepEqual(await everSeen(scene), []);
   assert.equal((await untilProblem(scene)).title, "VM db has no second copy");
   await scene.nodes.uncordonNode({ node: spare.id });
   await scene.until("its end", () => listed(scene).length === 0, SLOWLY);
