@@ -265,7 +265,9 @@ describe("the signals of the edge", { skip }, () => {
     const { attributes } = await waitFor("a failed span", () => spansOf("stream").find(({ failure }) => failure));
     assert.partialDeepStrictEqual(attributes, { "rpc.status_code": "UNAVAILABLE", "url.path": "/14/5" });
   });
+});
 
+describe("the spans and the other counts of the edge", { skip }, () => {
   test("begin a trace for a sampled request, and never pass on that of a client", async () => {
     await scene.setCertificate("shop");
     await addService("traced", { samplingRatio: 1, certificateId: "shop" });

@@ -26,7 +26,7 @@ const spans: EdgeSpan[] = [];
 const judgedFailures = new Map<string, number>();
 const memberCounts: Pick<MemberCounts, "counterOf"> = {
   counterOf: (vmId) => ({
-    add: (_requests, failures) => void addCount(judgedFailures, vmId, failures),
+    add: (_requests, failures) => addCount(judgedFailures, vmId, failures),
     ...{ wantsExample: () => false, keepExample() {}, setWaiting() {}, addExport() {} },
   }),
 };
