@@ -1,5 +1,7 @@
 /** The guardian as a real process, with small programs instead of QEMU. */
 import assert from "node:assert/strict";
+import { generateKeyPairSync } from "node:crypto";
+import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { cp, mkdir, readFile, readdir, rm, stat, writeFile, rename } from "node:fs/promises";
 import { connect } from "node:net";
@@ -9,7 +11,9 @@ import { ensureGuardian } from "#guardian/ensure-guardian.ts";
 import type { GuestReport } from "#guardian/protocol.ts";
 import { readGuardianState } from "#guardian/state-file.ts";
 import { guestEnvironment } from "#guardian/orphan-sweep.ts";
-import type { NodeLease } from "#model/cluster/guest-lease.ts";
+import { createLeaseKey } from "#guardian/lease-key.ts";
+import { createWitness, createWitnessCaller } from "#guardian/witness.ts";
+import { type NodeLease, witnessPortOf } from "#model/cluster/guest-lease.ts";
 import { isAlive, readProcessStat, readUptimeSeconds } from "#process/identity.ts";
 import { signalProcess } from "#process/kill-ladder.ts";
 import { NODE_FLAGS } from "#process/node-flags.ts";
@@ -17,6 +21,13 @@ import { spawnProcess } from "#process/spawn.ts";
 import { pidsWithState, useGuardianBench } from "#test/support/guardian-bench.ts";
 import { guardianEntryPath } from "#test/support/guardian-entry.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+
+/** Returns the port of an API whose witness would find its own port free. */
+async function freeApiPort(): Promise<number> {
+  await using socket = createSocket("udp4").bind(0, "127.0.0.1");
+  await once(socket, "listening");
+  return socket.address().port - witnessPortOf(0);
+}
 
 describe("the guardian", () => {
   const bench = useGuardianBench();
@@ -340,6 +351,32 @@ describe("the life of a guardian", () => {
 
     await client.endFenced();
     assert.equal((await exitOf("vm-b-1")).exit?.reason, "fenced");
+  });
+
+  it("asks and answers another guardian with signatures, also without a daemon", async (context) => {
+    const { client } = await ensure();
+    await client.spawn(await guest("vm-a", "exec sleep 600", { lease: "node" }));
+    const key = createLeaseKey(generateKeyPairSync("x25519").privateKey);
+    const options = { key, readUptimeMs: () => readUptimeSeconds() * 1000, log() {} };
+    const fence = { confirm: context.mock.fn(), hasEnded: () => false };
+    const [witness, caller] = [
+      createWitness(options),
+      createWitnessCaller({ ...options, fence, isWanted: () => true }),
+    ];
+    context.after(() => (witness.close(), caller.close()));
+    const leaseOf = (port: number, other: { port: number; id: string; key: string }) => ({
+      bind: { host: "127.0.0.1", port },
+      witnesses: [`127.0.0.1:${other.port}`],
+      witnessKeys: { [`127.0.0.1:${other.port}`]: other.key },
+      witnessedNodes: [{ id: other.id, key: other.key, isUnsigned: false }],
+    });
+    const [own, its] = [await freeApiPort(), await freeApiPort()];
+    const ownLease = leaseOf(own, { port: its, id: "node-2", key: client.hello.leaseKey ?? assert.fail() });
+    witness.follow(ownLease);
+    await client.setNodeLease(leaseFor(600_000, leaseOf(its, { port: own, id: "node-1", key: key.publicKey })));
+    client.close();
+    caller.follow({ ...ownLease, nodeId: "node-1" });
+    await waitFor("both leases", () => fence.confirm.mock.callCount() > 0 && witness.isNeeded());
   });
 
   it("kills a frozen guest without a thaw", async () => {
