@@ -11,6 +11,7 @@ import { optional, type SectionKeys } from "#config/schema-types.ts";
 import { readSubstituteOrGzip, readTextFile } from "#config/text-files.ts";
 import { parseTomlDocument, type Position, type TomlNode, type TomlTable } from "#config/toml-document.ts";
 import { escapeReferences, isSecretReference } from "#model/applied.ts";
+import { forOlderPeers } from "#model/cluster/rolling-upgrade.ts";
 import { keyOfPair } from "#model/names.ts";
 import type { CommandContext } from "../context.ts";
 import { usageError } from "../usage-error.ts";
@@ -179,7 +180,8 @@ export function parseFile(file: string, text: string, shell: Environment, chosen
         file: basename(file),
         secretReferences: secretReferencesOf(texts),
         hiddenTexts: [...hiddenTexts.keys()],
-        credentialMarks: content.case === "object" ? [...(marks.credentialMarks ?? [])] : [],
+        credentialMarks:
+          content.case === "object" ? forOlderPeers("hiddenCredentials", [...(marks.credentialMarks ?? [])]) : [],
         literalVariables: variables.filter(({ isLiteral }) => isLiteral).map((variable) => variable.name),
       });
       if (envFiles === undefined && variables.some(({ isLiteral }) => !isLiteral))

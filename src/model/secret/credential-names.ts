@@ -2,14 +2,18 @@
 
 /** These are also found at the end of a word, as in `PGPASSWORD`. */
 const PASSWORD =
-  /(?:passw(?:or)?d|passwort|passphrase)s?$|^(?!(?:by|com|sur|over|first|multi)pass$)[a-z]*pass$|^(?:db)?p(?:w|wd|sw|swd|ass?wd)$|(?:root|admin|bind)pw$/;
+  /(?:passw(?:or)?d|passwort|passphrase|passcode)s?$|^(?!(?:by|com|sur|over|first|multi)pass$)[a-z]*pass$|^(?:db)?p(?:w|wd|sw|swd|ass?wd)$|(?:root|admin|bind)pw$/;
 const SECRET =
   /(?:secret|token|credential|(?:api|app|access|auth|secret|private|master|license)key)$|^(?:pin|psk|pat)$/;
 /** Harmless values have these names too: `CACHE_KEY=homepage`, `AUTH=ldap`. */
 const AMBIGUOUS =
-  /key$|auth$|^(?:keys|secrets|tokens|credentials|creds|authorization|bearer|jwt|cookie|salt|pepper|seed|sig|signature|hmac|license|code|webhook)$/;
-const SECRET_KEY =
-  /(?:^| )(?:api|app|access|auth|secret|private|master|license|encryption|signing|root|admin|server|session|jwt) key$|erlang cookie$/;
+  /key$|auth$|^(?:keys|secrets|tokens|credentials|creds|authorization|bearer|jwt|cookie|salt|pepper|sig|signature|hmac|license|webhook)$/;
+/** Most keys with a longer name are secret, but these select something. */
+const HARMLESS_KEY =
+  /^(?:cache|column|config|field|foreign|group|hash|id|idempotency|index|label|lock|lookup|message|object|order|partition|primary|project|queue|range|record|routing|row|s|shard|sort|state|tag|translation|unique)$/;
+/** Most names have none of the words above. */
+const ANY_WORD =
+  /pas|pw|psw|secret|token|cred|key|auth|pin|psk|pat|bearer|jwt|cookie|salt|pepper|sig|hmac|license|webhook/i;
 
 /** After `PASSWORD` or `TOKEN`, such a word names something about the credential: `PASSWORD_FILE`, `TOKEN_TTL`. */
 const PROPERTIES: ReadonlySet<string> = new Set(
@@ -31,15 +35,22 @@ export const KNOWN_TOKEN =
 
 const SWITCH = /^(?:true|false|yes|no|on|off|none|null|nil|0|1|enabled|disabled|required|optional|[|>][+-]?|[[{])$/i;
 /** Base64 can begin with a slash too, but rarely with a folder of small letters. */
-const PATH = /^(?:~|\.\.?)\/\S*$|^\/[a-z][a-z._-]*(?:\/[\w.@-]*)*$|^[\w./-]+\.(?:pem|key|crt|json|txt|p12|jks|ya?ml)$/;
+const PATH = /^(?:~|\.\.?)\/\S*$|^\/[a-z][a-z._-]*(?:\/[\w.@-]*)+$/;
+const FILE_OF_KEY = /^[\w./-]+\.(?:pem|key|crt|json|txt|p12|jks|ya?ml)$/;
 const URL_START = /^[a-z][a-z0-9+.:-]{0,32}:\/\//i;
+const WORD = /^(?:(?:[a-z]{0,14}(?:[A-Z][a-z]{1,14})*|[A-Z]{1,14})\d?|[a-zA-Z]{0,4}\d{2,4})$/;
+const SHORTEST_INVENTED_LENGTH = 8;
 const SHORTEST_RANDOM_LENGTH = 24;
+/** In a random text, about two of three characters differ in their class from the one before. */
+const LEAST_SHARE_OF_CHANGES = 0.45;
 
 type Certainty = "certain" | "possible" | "unknown" | "harmless";
 
 /** @param name is that of a variable, an option, a parameter or a key of a file, in any spelling */
 export function isCredential(name: string, value: string): boolean {
   if (value === "" || SWITCH.test(value) || PATH.test(value) || URL_START.test(value)) return false;
+  if (FILE_OF_KEY.test(value) && !/passw/i.test(name)) return false;
+  if (!ANY_WORD.test(name) && !looksRandom(value)) return false;
   const certainty = certaintyOf(name);
   if (certainty === "possible") return looksInvented(value);
   return certainty === "unknown" ? looksRandom(value) : certainty === "certain";
@@ -47,7 +58,7 @@ export function isCredential(name: string, value: string): boolean {
 
 /** Returns whether an option with this name is followed by a credential, and not by the next argument. */
 export function namesCredential(name: string): boolean {
-  return ["certain", "possible"].includes(certaintyOf(name));
+  return ANY_WORD.test(name) && ["certain", "possible"].includes(certaintyOf(name));
 }
 
 function certaintyOf(name: string): Certainty {
@@ -60,25 +71,33 @@ function certaintyOf(name: string): Certainty {
   const [word = "", ...later] = words.slice(Math.max(index, 0));
   const phrase = words.join(" ");
   if (index === -1) return PUBLIC.test(phrase) || PROPERTIES.has(words.at(-1) ?? "") ? "harmless" : "unknown";
-  if (later.some((each) => PROPERTIES.has(each))) return "harmless";
+  // Vault calls its credentials `SECRET_ID` and `TOKEN_ID`.
+  if (/(?:secret|token) id$/.test(phrase)) return "possible";
+  if (later[0] !== "for" && later.some((each) => PROPERTIES.has(each))) return "harmless";
   // `--no-password` is a switch, and `proxy_pass` names a server.
-  if (/^(?:no|ask|skip|without|prompt) |^(?:proxy|fastcgi|uwsgi|grpc) pass$/.test(phrase)) return "harmless";
+  if (/^(?:no|ask|skip|without|prompt|use|enable|disable) |^(?:proxy|fastcgi|uwsgi|grpc) pass$/.test(phrase))
+    return "harmless";
   if (PASSWORD.test(word)) return "certain";
-  if (SECRET.test(word) || SECRET_KEY.test(words.slice(0, index + 1).join(" ")))
-    return later.length === 0 || word !== "token" ? "certain" : "possible";
-  return PUBLIC.test(phrase) ? "harmless" : "possible";
+  if (SECRET.test(word)) return later.length === 0 || word !== "token" ? "certain" : "possible";
+  if (PUBLIC.test(phrase)) return "harmless";
+  const isSecretKey = word === "key" && index > 0 && !HARMLESS_KEY.test(words[index - 1] ?? "");
+  return isSecretKey || phrase.endsWith("erlang cookie") ? "certain" : "possible";
 }
 
 /** Names and settings are words with separators, and perhaps a small number: `customer_id`, `oauth2`, `eu-west-1`. */
 export function looksInvented(value: string): boolean {
-  if (value.length < 8 || /\s/.test(value)) return false;
-  const isWord = (part: string): boolean => /^(?:[a-z]{0,14}(?:[A-Z][a-z]{2,14})*|[A-Z]{1,14})\d{0,3}$/.test(part);
-  return !value.split(/[-_.:/,]/).every(isWord);
+  if (value.length < SHORTEST_INVENTED_LENGTH || /\s/.test(value)) return false;
+  return !value.split(/[-_.:/,]/).every((part) => WORD.test(part));
 }
 
 /** Hashes and UUIDs have letters of one case, and the names of classes change their case less often. */
 function looksRandom(value: string): boolean {
   if (value.length < SHORTEST_RANDOM_LENGTH || !/^[\w+/-]+={0,2}$/.test(value)) return false;
   const runs = value.match(/[a-z]+|[A-Z]+|\d+/g) ?? [];
-  return /[a-z]/.test(value) && /[A-Z]/.test(value) && /\d/.test(value) && runs.length > value.length * 0.45;
+  return (
+    /[a-z]/.test(value) &&
+    /[A-Z]/.test(value) &&
+    /\d/.test(value) &&
+    runs.length > value.length * LEAST_SHARE_OF_CHANGES
+  );
 }

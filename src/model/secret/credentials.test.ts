@@ -32,6 +32,12 @@ test("variables have credentials by their names, by a place inside them, and by 
     clientSecret=«tuliptree»
     SECRET_KEY_BASE=«tuliptree»
     AWS_SECRET_ACCESS_KEY=«/aB3dE+f9/GhiJ»
+    DB_PASSWORD=«my.secret.key»
+    DB_PASSWORD=«/tuliptree»
+    PASSWORD_FOR_USER=«tuliptree»
+    MAPS_KEY=«tuliptree»
+    KEY=«tulip2027»
+    VAULT_SECRET_ID=«0b0e7c2e-5a51-4c7d»
     GITHUB_TOKEN=«tuliptree»
     STRIPE_APIKEY=«tuliptree»
     MAILGUN_KEY=«3f9a7c21d0b84e56»
@@ -43,6 +49,9 @@ test("variables have credentials by their names, by a place inside them, and by 
     URL=postgres://app:«tu@lip»@db/app
     URL=postgres://app:«tu/li#p»@db/app
     URL=postgres://app:«1234»@db/app
+    URL=postgres://app:«tulip "tree"»@db/app
+    URL=postgres://app:«$TULIP7»@db/app
+    URL=postgres://app:«12/tulip+Tree»@db/app
     URL=redis://:«tuliptree»@cache:6379/0
     URL=redis://«tuliptree»@cache
     URL=amqp://a:«tuliptree»@one,amqp://b:«rosebush»@two
@@ -91,6 +100,12 @@ test("other variables have none", () => {
     GOOGLE_APPLICATION_CREDENTIALS=/etc/google/account.json
     PWD=/srv/shop
     CACHE_KEY=homepage
+    SORT_KEY=createdAt
+    S3_KEY=uploads/2027/list.csv
+    ROUTING_KEY=order.created.v1
+    USE_TOKEN=always
+    RANDOM_SEED=12345678
+    URL=mongodb://db:27017/app?appName=ada@example.com
     PARTITION_KEY=customer_id
     AUTH=keycloak
     AUTH_PROVIDER=oauth2-proxy
@@ -132,6 +147,8 @@ test("commands have credentials after options, also inside scripts, and only the
     env PGPASSWORD=«tuliptree» psql -h db
     mc alias set local http://files:9000 files «tuliptree»
     htpasswd -bc /etc/users ada «tuliptree»
+    redis-server --user default on >«tuliptree»
+    server -port8080 -pidFile x -profile2
     mysqladmin ping -p -h db
     psql -p 5432 -U postgres --no-password shop
     ssh -p2222 -i /run/secrets/key host
@@ -170,7 +187,9 @@ test("commands have credentials after options, also inside scripts, and only the
   }
 });
 
-test("a program gets a password without the quotes of the shell", () => {
+test("a program gets a password with its spaces, and without the quotes of the shell", () => {
+  assert.ok(allOf({ environment: ["DB=Server=db;Password=tulip tree 7;User Id=sa"] }).includes("tulip tree 7"));
+  assert.ok(allOf({ environment: ["GRAPH_AUTH=neo4j/tuliptree"] }).includes("tuliptree"));
   assert.ok(allOf({ readyCommand: String.raw`mysql -p'tulip'\''s tree'` }).includes("tulip's tree"));
   assert.ok(allOf({ readyCommand: String.raw`app --password "tulip\$tree"` }).includes("tulip$tree"));
 });

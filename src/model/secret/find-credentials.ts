@@ -20,7 +20,7 @@ interface Word {
 /** A command can have a script, which can have another one. */
 const MAXIMUM_DEPTH = 3;
 /** A shell, a template or the cluster replaces these. */
-const REFERENCE = /^(?:\$[({]|\$(?:[A-Z_][A-Z\d_]*|[a-z_]+|\d)$|`|\{\{)|\0/;
+const REFERENCE = /^(?:\$[({]|\$(?:[A-Z_][A-Z\d_]*|[a-z_]*(?:pass|pw|secret|token|key)[a-z_]*|\d)$|`|\{\{)|\0/;
 
 /** The text is a line of a shell, a script, the value of a variable, or a file of settings. */
 export function findInText(text: string): readonly FoundCredential[] {
@@ -43,7 +43,17 @@ export function findInVariable(name: string, given: string): readonly FoundCrede
   const isLogin = /(?:auth|credentials?|creds|login)$/i.test(name);
   const login = isLogin ? matchesOf(/^[\w.@-]+[:/](?!\/)(\S+)$/dg, value) : [];
   const inUrl = /hook|ping/i.test(name) && value.includes("://") ? findInPath(at(0, value)) : [];
-  return [...whole, ...[...listed, ...login, ...inUrl].filter(isValue), ...findInText(value)];
+  const inside = [...[...listed, ...login, ...inUrl].filter(isValue), ...findInText(value)];
+  return [...whole, ...(inside.length === 0 ? findInWholeUrl(value) : inside)];
+}
+
+/** No shell reads a variable, so its password can have spaces, quotes and dollar signs, and can begin like a port. */
+function findInWholeUrl(value: string): readonly FoundCredential[] {
+  const found = matchesOf(
+    /^(?!https?:|wss?:)[\w+:]{1,32}:\/\/[^\s:/@[]*:(?!\d+[,; ]|\d+(?:\/\S*)?\?|\$[({])([^\n\0]+)@[^\s@]+$/dg,
+    value,
+  );
+  return found.filter((each) => !each.value.includes("://"));
 }
 
 function isValue({ value }: FoundCredential): boolean {
@@ -70,18 +80,25 @@ const PHRASES = [
   /\b(?:Bearer|Basic|Token)(?: |%20)(?=[\w.~+/=-]{0,200}[\dA-Z=][\w.~+/=-]|[\w.~+/=-]{16})(?![A-Z]?[a-z]{1,15}\b(?![.~+/=-]))([\w.~+/=-]{6,})/dg,
   /\bAuthorization["']?[:=] ?["']?(?:Bearer|Basic|Token)(?: |%20)([\w.~+/=-]+)/dgi,
   /\b(?:password|identified(?: with \w{1,64})? by) '([^'\n]{1,200})'/dgi,
-  /(?<![\w-])[\w.-]{1,32}:([^\s"'|]{1,200})["']? ?\| ?(?:sudo )?chpasswd/dg,
   /^[ \t]{0,16}(?:requirepass|masterauth|rootpw|password)[ \t]{1,16}["']?([^\s"'=:][^\s"']*)/dgm,
+  // In a connection string of .NET or ODBC, only a semicolon ends a value.
+  /(?<=\w;)(?:password|pwd)=(\{[^}\n]{1,200}\}|[^;\n"'{]{1,200}(?=;\w|;?$))/dgi,
+  /(?<![\w-])pass:([^\s"']{1,200})/dg,
   /(-----BEGIN [A-Z ]{0,16}PRIVATE KEY-----[^-]+)/dg,
   new RegExp(`(${KNOWN_TOKEN.source})`, "dg"),
 ];
 
+/** The shortest is `pw=x`. */
+const SHORTEST_PLACE_LENGTH = 4;
+
 function searchText(text: string, depth: number): readonly FoundCredential[] {
-  const inCommands = splitCommands(text).flatMap((words) => searchWords(words, depth + 1, text).flat());
+  const commands = /[\s"'\\]|^[\w.-]{1,100}=/.test(text) ? splitCommands(text) : [];
+  const inCommands = commands.flatMap((words) => searchWords(words, depth + 1, text).flat());
   return [...searchPatterns(text), ...inCommands];
 }
 
 function searchPatterns(text: string): readonly FoundCredential[] {
+  if (text.length < SHORTEST_PLACE_LENGTH) return [];
   return [
     ...findInUrls(text),
     ...findInPairs(text),
@@ -90,11 +107,13 @@ function searchPatterns(text: string): readonly FoundCredential[] {
   ];
 }
 
-/** cloud-init's `chpasswd` can have lines of `user:password`. */
+/** `chpasswd` reads `user:password`, from a pipe or from a list of cloud-init. */
 function findInUserList(text: string): readonly FoundCredential[] {
-  return matchesOf(/^chpasswd:((?:\r?\n[ \t].*)+)/dgm, text).flatMap(({ value, start }) =>
+  if (!text.includes("chpasswd")) return [];
+  const listed = matchesOf(/^chpasswd:((?:\r?\n[ \t].*)+)/dgm, text).flatMap(({ value, start }) =>
     matchesOf(/^[ \t-]+[\w.-]+:(?!R$|RANDOM$)(\S+)$/dgm, value, start),
   );
+  return [...listed, ...matchesOf(/(?<![\w-])[\w.-]{1,32}:([^\s"'|]{1,200})["']? ?\| ?(?:sudo )?chpasswd/dg, text)];
 }
 
 function findInUrls(text: string): readonly FoundCredential[] {
@@ -132,6 +151,7 @@ const VALUE =
 /** Finds `password=x`, `"token": "x"` and `Password = x;`. */
 function findInPairs(text: string): readonly FoundCredential[] {
   const found: FoundCredential[] = [];
+  if (text.search(NAME) === -1) return found;
   let end = 0;
   for (const { 0: whole, 1: name = "", index } of text.matchAll(NAME)) {
     // After `PASSWORD= `, a shell's next word is not the value.
@@ -153,7 +173,7 @@ const SHORT_OPTIONS: readonly (readonly [program: RegExp, option: RegExp])[] = [
   [/^(?:sqlcmd|bcp|mosquitto_(?:pub|sub|rr)|zip|unzip)$/, /^-P$/],
   [/^ldap[a-z]+$/, /^-w$/],
 ];
-const MYSQL = /^(?:mysql|mariadb|mongo|sshpass)[a-z_-]*$/;
+const MYSQL = /^(?:(?:mysql|mariadb)(?!d$)[a-z_-]*|mongo(?:sh|dump|restore|import|export)?|sshpass)$/;
 /** These commands end with a password, after this many other arguments. */
 const LAST_ARGUMENTS =
   /(?:^| )(?:htpasswd -[a-zA-Z]*b[a-zA-Z]* \S+ \S+|mosquitto_passwd (?:-c )?-b (?:-c )?\S+ \S+|rabbitmqctl (?:add_user|change_password) \S+|mc (?:alias set|config host add) \S+ \S+ \S+)$/;
@@ -210,8 +230,15 @@ function findInWord(text: string, before: string, { isMysql, hasLogins }: Progra
   if (name !== "" && !hasMore && namesCredential(name) && isCredential(name, value)) return [at(pair.length, value)];
   if (/^(?:-[a-zA-Z]*u|-a|--(?:proxy-)?user|--auth)$/.test(before) || name === "--user")
     return hasLogins ? matchesOf(/^[^:]+:(.+)$/dg, text) : [];
+  // Redis gives a user a password with `--user NAME on >PASSWORD`.
+  if (before === "on") return matchesOf(/^>([^/>&].*)$/dg, text);
+  if (!text.startsWith("-p")) return [];
   // Elsewhere, `-p8080:80` is a port, and `-print` is a word.
-  const isPassword = isMysql || !/^-p(?:[a-zA-Z-]?[a-z-]*|[\d.:]+(?:\/\w+)?|[\w.-]*[=/].*)$/.test(text);
+  const isPassword =
+    isMysql ||
+    !/^-p(?:(?:ort|rofile|id|ath|ool|roxy|refix|arallel).*|[a-zA-Z-]?[a-z-]*|[\d.:]+(?:\/\w+)?|[\w.-]*[=/].*)$/.test(
+      text,
+    );
   return isPassword ? matchesOf(/^-p(\S.*)$/dg, text) : [];
 }
 

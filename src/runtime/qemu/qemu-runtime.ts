@@ -55,6 +55,7 @@ import { confineProbe } from "./host/confinement.ts";
 import { createSealedMemory } from "./host/sealed-memory.ts";
 import { type DiskAccess, probeDiskAccess } from "./host/host-io.ts";
 import { type VmDirectory, vmDirectoryOf } from "./host/vm-directory.ts";
+import { forOlderPeers } from "#model/cluster/rolling-upgrade.ts";
 import { withMaskedReads } from "./machine/masked-log-files.ts";
 import { createDiskLogFiles } from "./machine/vm-log.ts";
 import { countLostOutput } from "./machine/lost-output.ts";
@@ -133,7 +134,7 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
 
   const logsDir = join(dataDir, "vm-logs");
   const onDisk = createDiskLogFiles({ vmsDir, logsDir, client: () => parts().link.client(), clock });
-  const logFiles = withMaskedReads(onDisk, vmsDir);
+  const logFiles = forOlderPeers("hiddenCredentials", withMaskedReads(onDisk, vmsDir));
   const inOrder: VmQueues = (...work) => parts().inOrder(...work);
 
   /** Does `work` in the VM's turn, after a backup has let go of its disks. */
