@@ -74,7 +74,7 @@ describe("a guest's state", () => {
     const machine = await runtime.launch(request, never);
     const ready = await nextEvent(machine.events[Symbol.asyncIterator]());
     assert.ok(ready.kind === "ready" && ready.boot?.baggage === trace.baggage);
-    assert.match(await runInGuest(runtime, machine, "cat /proc/cmdline"), /panic=-1 .*token=hunter2 -- single/);
+    assert.match(await runInGuest(runtime, machine, "cat /proc/cmdline"), /panic=-1 .*token=\*{7} -- single/);
     const visible = await readFile(`/proc/${machine.pid}/cmdline`, "latin1");
     assert.match(visible, /org\.blixard\.agent/);
     assert.doesNotMatch(visible, /hunter2|alice/);

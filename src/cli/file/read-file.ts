@@ -26,7 +26,7 @@ import type { ProgramValues } from "./file-programs.ts";
 import { withPrograms } from "../vm/vm-draft.ts";
 import { forProgram } from "#model/program-names.ts";
 import { findHiddenTexts } from "./hidden-texts.ts";
-import { markCredentials } from "./mark-credentials.ts";
+import { markCredentials } from "../vm/mark-credentials.ts";
 
 /** One `[[table]]`. */
 export interface Table {

@@ -21,6 +21,7 @@ import {
 import type { CommandContext } from "../context.ts";
 import { ENV_FILE_SUMMARY, withEnvFiles } from "./env-file.ts";
 import { describeWithoutDefault, fieldOption, nonEmpty, requireWithin } from "../field-options.ts";
+import { markCredentials } from "./mark-credentials.ts";
 import { usageError } from "../usage-error.ts";
 import { labelOption, pairsOption, variableOf } from "../values.ts";
 import { PROGRAM_SYNTAX, type ProgramWords, readProgram } from "./program-option.ts";
@@ -141,7 +142,10 @@ export async function readVmDraft(
   const environment = withEnvFiles(draft.environment ?? [], (values["envFile"] ?? []) as readonly string[], reading);
   await printer.warn(...warnings);
   await sendMounts(context, draft.files);
-  return { ...draft, environment: nonEmpty(environment) };
+  // An env file can put the caller's variables inside its own.
+  const fromFiles = { environment: environment.slice(draft.environment?.length ?? 0) };
+  const marks = markCredentials(fromFiles, { environment: io.environment, written: new Map(), expand: (text) => text });
+  return { ...draft, environment: nonEmpty(environment), ...marks };
 }
 
 /** As in `docker run`, a name alone stands for the caller's variable, if there is one. */

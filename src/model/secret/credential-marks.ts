@@ -5,6 +5,7 @@
  */
 import { invalid, keyOfPair } from "../names.ts";
 import { commandTextsOf, type WithCommands } from "../vm/command-texts.ts";
+import { LOST_VALUE } from "./lost-settings.ts";
 
 export interface CredentialMark {
   /** `environment.NAME` for the value of a variable, `userData`, or a key of `commandTextsOf`. */
@@ -37,12 +38,13 @@ export function markAt(key: string, text: string, start: number, value: string):
   return { text: key, offset: Array.from(text.slice(0, start)).length, length: Array.from(value).length };
 }
 
-/** Returns the marked values with their indexes. A mark without its text stands for nothing. */
+/** Returns the marked values with their indexes. A mark whose text is missing or was lost stands for nothing. */
 export function findMarked(settings: MarkedSettings) {
   const { credentialMarks: marks = [] } = settings;
   const texts = marks.length === 0 ? undefined : markableTextsOf(settings);
   const charactersOf = new Map<string, readonly string[]>();
   return marks.flatMap(({ text: key, offset, length }) => {
+    if (texts?.get(key)?.includes(LOST_VALUE) === true) return [];
     const characters = charactersOf.getOrInsertComputed(key, () => Array.from(texts?.get(key) ?? ""));
     const [start, value] = [
       characters.slice(0, offset).join("").length,

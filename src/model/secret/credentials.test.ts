@@ -231,6 +231,7 @@ test("a marked value is a credential, and an update keeps its mark only while th
   assert.deepEqual(after(["walk", "🌷:postgres", "postgres"]), ["walk", "🌷:(not shown)", "postgres"]);
   assert.deepEqual(after(["run", "-v", "postgres", "x=postgres"]), ["run", "-v", "postgres", "x=(not shown)"]);
   assert.deepEqual(carryMarks({ command: ["run", "in production"] }, before), {});
+  assert.deepEqual(allOf({ ...before, command: ["run", "blixard:lost-value"] }), []);
   for (const marks of [
     [null],
     [{ text: "userData", offset: 0, length: 0 }],

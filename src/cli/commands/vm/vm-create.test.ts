@@ -239,6 +239,17 @@ test("options change one variable of a VM file, or its network, and keep the oth
   assert.equal((await createWith('network = "none"', "--publish", "80"))?.network?.kind.case, "user");
 });
 
+test("a credential that an env file takes from the shell is marked", async () => {
+  const requests: CreateVmRequest[] = [];
+  await using node = await acceptCreates(requests);
+  const file = join(node.directory, "web.env");
+  await writeFile(file, "LOGIN_AS=ada ${DB_PASSWORD} ${MODE}\n");
+  const environment = { DB_PASSWORD: "tuliptree", MODE: "production" };
+  await runOn(node, ["vm", "create", "web", "--image", "app", "--env-file", file], { environment });
+  const marks = requests[0]?.spec?.credentialMarks.map(({ text, offset, length }) => [text, offset, length]);
+  assert.deepEqual(marks, [["environment.LOGIN_AS", 4, 9]]);
+});
+
 test("an invalid VM file lists every problem with its line, and nothing is created", async () => {
   const directory = await mkdtemp(join(tmpdir(), "blixard-vm-file-"));
   try {
