@@ -43,7 +43,7 @@ import { withNames } from "#model/access/node-names.ts";
 import { hasRight, hasRole, type Principal } from "#model/access/principal.ts";
 import type { ValueSources } from "#model/applied.ts";
 import { HIDDEN_CREDENTIAL, hideCredentialsInText } from "#model/secret/credentials.ts";
-import { commandTextsOf, mapCommandTexts } from "#model/vm/command-texts.ts";
+import { commandTextsOf, mapCommandTexts } from "#model/command-texts.ts";
 import { audienceOf } from "#wire/hidden-values.ts";
 import type { ProjectDirectory } from "./call-project.ts";
 import type { Call } from "./call.ts";

@@ -24,7 +24,7 @@ import { afterKey } from "./file-after.ts";
 import { programsKey } from "./file-programs.ts";
 import { MAXIMUM_EGRESS_RANGES } from "#model/vm/egress-ranges.ts";
 import { vmOf } from "#kinds/vm-settings.ts";
-import { commandTextsOf } from "#model/vm/command-texts.ts";
+import { commandTextsOf } from "#model/command-texts.ts";
 import { buildKey, pullPolicyKey } from "./file-build.ts";
 import { keepReferences } from "./hidden-texts.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";

@@ -2,7 +2,7 @@
 import type { TomlNode, TomlTable } from "#config/toml-document.ts";
 import { quote } from "#config/value-kinds.ts";
 import { escapeReferences, hasReference } from "#model/applied.ts";
-import { commandFields, commandTextsOf, type WithCommands } from "#model/vm/command-texts.ts";
+import { commandFields, commandTextsOf, type WithCommands } from "#model/command-texts.ts";
 import type { FileKey } from "./file-keys.ts";
 
 /** Returns them as the table has them, by their keys. */

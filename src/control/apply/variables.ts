@@ -13,7 +13,7 @@ import { describePrincipal, type Principal } from "#model/access/principal.ts";
 import { parseSecretReferences, type ValueSources } from "#model/applied.ts";
 import { keyOfPair } from "#model/names.ts";
 import { hasCredential } from "#model/secret/credentials.ts";
-import { commandTextsOf, type WithCommands } from "#model/vm/command-texts.ts";
+import { commandTextsOf, type WithCommands } from "#model/command-texts.ts";
 import { digestOf } from "../secret/shown-texts.ts";
 import type { Target } from "./steps.ts";
 

@@ -11,7 +11,7 @@ import {
   hideCredentials,
   hideCredentialsInText,
 } from "#model/secret/credentials.ts";
-import { commandTextsOf, mapCommandTexts } from "#model/vm/command-texts.ts";
+import { commandTextsOf, mapCommandTexts } from "#model/command-texts.ts";
 
 /** `ValueSources` remembers texts and variables in this form. */
 export function digestOf(text: string): string {

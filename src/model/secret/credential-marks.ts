@@ -4,7 +4,7 @@
  * show one. Marks go wherever their texts go, but they are not settings: a guest never restarts for them. Pure.
  */
 import { invalid, keyOfPair } from "../names.ts";
-import { commandTextsOf, type WithCommands } from "../vm/command-texts.ts";
+import { commandTextsOf, type WithCommands } from "../command-texts.ts";
 import { LOST_VALUE } from "./lost-settings.ts";
 
 export interface CredentialMark {

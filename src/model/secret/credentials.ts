@@ -4,7 +4,7 @@
  */
 import { keyOfPair } from "../names.ts";
 import { forProgram } from "../program-names.ts";
-import { commandFields, commandTextsOf, mapCommandTexts, type WithCommands } from "../vm/command-texts.ts";
+import { commandFields, commandTextsOf, mapCommandTexts, type WithCommands } from "../command-texts.ts";
 import { findMarked, type MarkedSettings } from "./credential-marks.ts";
 import { findInText, findInVariable, findInWords, type FoundCredential } from "./find-credentials.ts";
 import { LOST_VALUE } from "./lost-settings.ts";

@@ -1,5 +1,5 @@
 /** Visits the texts of a VM's commands, in which people put passwords: `redis-server --requirepass …`. Pure. */
-import { forProgram } from "../program-names.ts";
+import { forProgram } from "./program-names.ts";
 
 export const commandFields = [
   "entrypoint",
