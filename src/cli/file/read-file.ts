@@ -181,7 +181,7 @@ export function parseFile(file: string, text: string, shell: Environment, chosen
         secretReferences: secretReferencesOf(texts),
         hiddenTexts: [...hiddenTexts.keys()],
         credentialMarks:
-          content.case === "object" ? forOlderPeers("hiddenCredentials", [...(marks.credentialMarks ?? [])]) : [],
+          content.case === "object" ? [...forOlderPeers("hiddenCredentials", marks.credentialMarks ?? [])] : [],
         literalVariables: variables.filter(({ isLiteral }) => isLiteral).map((variable) => variable.name),
       });
       if (envFiles === undefined && variables.some(({ isLiteral }) => !isLiteral))
