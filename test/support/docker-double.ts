@@ -48,8 +48,6 @@ case "$1 $2" in
 esac
 `;
 
-export type DockerDouble = Awaited<ReturnType<typeof installDockerDouble>>;
-
 /** Afterwards, it is the only program on the scene's PATH. An image's version is the content of its file `/version`. */
 export async function installDockerDouble(scene: ApplyScene) {
   const folder = join(scene.api.directory, "docker");
