@@ -37,7 +37,7 @@ export async function* guardMessages(
     const plain = isCompressed ? await unpack(message, maximumMessageBytes) : message;
     if (plain === undefined) return;
     try {
-      if (isJson) checkJsonMessage(plain);
+      if (isJson) checkJsonMessage(schema, plain);
       else checkBinaryMessage(schema, plain);
     } catch (error) {
       throw toConnectError(error);

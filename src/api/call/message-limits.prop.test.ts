@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { type DescMessage, fromBinary, type Message, toBinary } from "@bufbuild/protobuf";
 import { reflect } from "@bufbuild/protobuf/reflect";
 import fc from "fast-check";
+import { ApplyRequestSchema } from "#gen/api/blixard/v1/apply_pb.ts";
 import { ImportImageRequestSchema } from "#gen/api/blixard/v1/image_pb.ts";
 import { RecordSpansRequestSchema } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { CreateVmRequestSchema, ListVmsRequestSchema } from "#gen/api/blixard/v1/vm_pb.ts";
@@ -60,6 +61,7 @@ test("the decoder never finds more elements than were counted, in any message", 
   );
 });
 
+const checkJson = (bytes: Buffer): void => checkJsonMessage(RecordSpansRequestSchema, bytes);
 const tooLarge = { code: "REQUEST_TOO_LARGE" };
 const repeat = (unit: string | readonly number[], times: number): Buffer =>
   Buffer.concat(Array<Buffer>(times).fill(typeof unit === "string" ? Buffer.from(unit) : Buffer.from(unit)));
@@ -89,9 +91,28 @@ test("a message with millions of tiny elements of any kind is refused", () => {
     assert.throws(() => checkBinaryMessage(schema, bytes), tooLarge, kind);
   }
   for (const text of ["{},", "[", '{"a":', "0,", '"",', '"a":1,', "9"]) {
-    assert.throws(() => checkJsonMessage(repeat(text, many)), tooLarge, text);
+    assert.throws(() => checkJson(repeat(text, many)), tooLarge, text);
   }
-  assert.throws(() => checkJsonMessage(Buffer.concat([Buffer.from('"'), repeat("\\n", many)])), tooLarge);
+  assert.throws(() => checkJson(Buffer.concat([Buffer.from('"'), repeat("\\n", many)])), tooLarge);
+});
+
+test("a message may have as many elements and levels as its limits say", () => {
+  const { elements, elementsWithVm, depth } = messageLimits;
+  for (const [schema, limit] of [
+    [ListVmsRequestSchema, elements],
+    [CreateVmRequestSchema, elementsWithVm],
+    [ApplyRequestSchema, elementsWithVm],
+  ] as const) {
+    const binary = (count: number) => () =>
+      checkBinaryMessage(schema, Buffer.alloc(3 * count, Buffer.of(0x98, 0x06, 1)));
+    const json = (count: number) => () => checkJsonMessage(schema, Buffer.from(`[${"0,".repeat(count - 1)}0]`));
+    for (const check of [binary, json]) {
+      assert.doesNotThrow(check(limit));
+      assert.throws(check(limit + 1), { message: new RegExp(`more than ${limit} fields`) });
+    }
+  }
+  checkJson(repeat("[", depth));
+  assert.throws(() => checkJson(repeat("[", depth + 1)), tooLarge);
 });
 
 test("elements are also counted in values whose type is unexpected", () => {
@@ -101,11 +122,11 @@ test("elements are also counted in values whose type is unexpected", () => {
 });
 
 test("the size of JSON is limited, and strings cannot hide the digits of a huge number", () => {
-  assert.throws(() => checkJsonMessage(Buffer.from(JSON.stringify("x".repeat(messageLimits.jsonBytes)))), tooLarge);
+  assert.throws(() => checkJson(Buffer.from(JSON.stringify("x".repeat(messageLimits.jsonBytes)))), tooLarge);
   for (const before of ["", " ".repeat(700), 'x\\"'.repeat(333)]) {
     const digits = "9".repeat(messageLimits.jsonDigits + 1);
-    assert.throws(() => checkJsonMessage(Buffer.from(`{"a":"${before}${digits}"}`)), tooLarge);
-    checkJsonMessage(Buffer.from(`{"a":"${before}${digits.slice(1)}"}`));
+    assert.throws(() => checkJson(Buffer.from(`{"a":"${before}${digits}"}`)), tooLarge);
+    checkJson(Buffer.from(`{"a":"${before}${digits.slice(1)}"}`));
   }
 });
 
@@ -114,19 +135,19 @@ test("the ends of strings are found according to the rules of JSON", () => {
     fc.property(fc.array(fc.string({ unit: fc.constantFrom("\\", '"', "[", "a") })), (texts) => {
       // One bracket too many, if any string were taken for longer or shorter than it is.
       const message = Buffer.from(`${"[".repeat(messageLimits.depth - 1)}${JSON.stringify(texts)}`);
-      checkJsonMessage(message);
-      assert.throws(() => checkJsonMessage(Buffer.concat([message.subarray(0, -1), Buffer.from("[")])), tooLarge);
+      checkJson(message);
+      assert.throws(() => checkJson(Buffer.concat([message.subarray(0, -1), Buffer.from("[")])), tooLarge);
     }),
   );
 });
 
 test("the check of a message ends wherever the message ends, also after a backslash", () => {
   const whole = JSON.stringify({ 'a"\\': 'b\\"' });
-  for (let length = 0; length <= whole.length; length++) checkJsonMessage(Buffer.from(whole.slice(0, length)));
+  for (let length = 0; length <= whole.length; length++) checkJson(Buffer.from(whole.slice(0, length)));
 });
 
 test("a long string is accepted", () => {
   const text = "x".repeat(1_500_000);
   assert.equal(checkBinaryMessage(CreateVmRequestSchema, delimited(1, Buffer.from(text))), 1);
-  checkJsonMessage(Buffer.from(JSON.stringify({ name: text, items: "[{,".repeat(100_000) })));
+  checkJson(Buffer.from(JSON.stringify({ name: text, items: "[{,".repeat(100_000) })));
 });

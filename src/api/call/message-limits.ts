@@ -7,18 +7,27 @@
  * definition are refused.
  */
 import { type DescField, type DescMessage, ScalarType } from "@bufbuild/protobuf";
+import { VmSpecSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 
 export const messageLimits = {
   /** Maximum number of fields, list items and map entries, including unknown ones. */
   elements: 10_000,
+  /**
+   * A message that can have the settings of a VM must hold the largest ones that admission accepts. Those list some
+   * thousand mounted files, and in the declaration of a group, each takes up to 26 elements.
+   */
+  elementsWithVm: 150_000,
   depth: 32,
   /** Maximum size of a JSON message. JSON takes much longer to decode than the binary format. */
   jsonBytes: 2 * 2 ** 20,
-  /** Maximum number of escapes in the strings of a JSON message. */
-  jsonEscapes: 100_000,
-  /** Maximum number of consecutive digits in a JSON message, because parsing a number takes quadratic time. */
-  jsonDigits: 1_000,
+  /** Maximum number of escapes in the strings of a JSON message. Some encoders escape all that is not ASCII. */
+  jsonEscapes: 350_000,
+  /**
+   * Maximum number of consecutive digits in a JSON message, because parsing a number takes more than linear time. Numbers
+   * can be strings too, so this leaves room for the longest text that a setting or a command may have.
+   */
+  jsonDigits: 128 * 1024,
 } as const;
 
 type WireType = 0 | 1 | 2 | 5;
@@ -32,14 +41,26 @@ interface FieldShape {
 }
 type FieldShapes = ReadonlyMap<number, FieldShape>;
 
+const limitsByMessage = new WeakMap<DescMessage, number>();
+
+function maximumElementsOf(schema: DescMessage): number {
+  return limitsByMessage.getOrInsertComputed(schema, () => {
+    const reachable = new Set([schema]);
+    // The loop also visits the messages that it adds.
+    for (const { fields } of reachable) for (const { message } of fields) if (message) reachable.add(message);
+    return reachable.has(VmSpecSchema) ? messageLimits.elementsWithVm : messageLimits.elements;
+  });
+}
+
 /** Returns the number of elements. @throws BlixardError REQUEST_TOO_LARGE, INVALID_ARGUMENT */
 export function checkBinaryMessage(schema: DescMessage, bytes: Uint8Array): number {
+  const maximumElements = maximumElementsOf(schema);
   let position = 0;
   let elements = 0;
 
   function count(more = 1): void {
     elements += more;
-    if (elements > messageLimits.elements) throw tooManyElements();
+    if (elements > maximumElements) throw tooManyElements(maximumElements);
   }
 
   function readVarint(): number {
@@ -144,11 +165,12 @@ const OPENING: ReadonlySet<number> = new Set([0x5b, 0x7b]);
 const CLOSING: ReadonlySet<number> = new Set([0x5d, 0x7d]);
 
 /** @throws BlixardError REQUEST_TOO_LARGE */
-export function checkJsonMessage(bytes: Buffer): void {
+export function checkJsonMessage(schema: DescMessage, bytes: Buffer): void {
   if (bytes.length > messageLimits.jsonBytes) {
     throw tooLarge(`as JSON it may have at most ${messageLimits.jsonBytes} bytes`);
   }
   const strings = createStringReader(bytes);
+  const maximumElements = maximumElementsOf(schema);
   let elements = 0;
   let depth = 0;
   let digits = 0;
@@ -159,7 +181,7 @@ export function checkJsonMessage(bytes: Buffer): void {
     if (byte === QUOTE) position = strings.endOf(position + 1);
     else if (CLOSING.has(byte)) depth--;
     else if (OPENING.has(byte) && ++depth > messageLimits.depth) throw tooDeep();
-    if ((byte === COMMA || OPENING.has(byte)) && ++elements > messageLimits.elements) throw tooManyElements();
+    if ((byte === COMMA || OPENING.has(byte)) && ++elements > maximumElements) throw tooManyElements(maximumElements);
   }
 }
 
@@ -220,8 +242,8 @@ function tooManyDigits(): BlixardError {
   return tooLarge(`a number has more than ${messageLimits.jsonDigits} digits`);
 }
 
-function tooManyElements(): BlixardError {
-  return tooLarge(`it has more than ${messageLimits.elements} fields and items`);
+function tooManyElements(maximum: number): BlixardError {
+  return tooLarge(`it has more than ${maximum} fields and items`);
 }
 
 function tooDeep(): BlixardError {

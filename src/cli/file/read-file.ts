@@ -13,6 +13,7 @@ import { parseTomlDocument, type Position, type TomlNode, type TomlTable } from 
 import { escapeReferences, isSecretReference } from "#model/applied.ts";
 import { forOlderPeers } from "#model/cluster/rolling-upgrade.ts";
 import { keyOfPair } from "#model/names.ts";
+import { withFittingMounts } from "#model/vm/vm-files.ts";
 import type { CommandContext } from "../context.ts";
 import { usageError } from "../usage-error.ts";
 import { readVmFileInput } from "../vm/vm-input.ts";
@@ -161,7 +162,7 @@ export function parseFile(file: string, text: string, shell: Environment, chosen
     const own = read(node, sections.get(format) ?? {}, `in [[${format.kind}]]`);
     if (problems.length > known) return [];
     try {
-      const unmarked = withAllVariables(own, { directory: baseDirectory, environment, warn });
+      const unmarked = withFittingMounts(withAllVariables(own, { directory: baseDirectory, environment, warn }));
       const variables = [...variablesOf(node, own), ...variablesOfPrograms(node, own)];
       const hiddenTexts = findHiddenTexts(node, format.keys);
       const texts = writtenTextsOf(node, variables, hiddenTexts);

@@ -52,15 +52,17 @@ export function readMount(text: string, directory = "."): FileMount {
   }
 }
 
-function readContent(root: string, source: string): Pick<FileMount, "entries" | "archive" | "source"> {
+function readContent(root: string, source: string): Omit<FileMount, "path" | "readOnly"> {
   const found = findEntries(root, source);
+  const fileCount = Math.max(1, found.length - 1);
   const { whole, entries } = describeEntries(root, found);
   if (costOfEntries(entries) + (whole.sizeBytes ?? 0) <= SMALL_MOUNT_BYTES)
     return {
       entries: entries.map((entry) => ({ ...entry, content: readEntry(root, entry).bytes.toString("base64") })),
+      fileCount,
     };
   const archive = describeArchive(packArchive(root, whole, found));
-  return { entries: shortenListing(entries, MAXIMUM_LISTING_BYTES), archive, source: root };
+  return { entries: shortenListing(entries, MAXIMUM_LISTING_BYTES), archive, source: root, fileCount };
 }
 
 /** It reads no content, so too much is refused quickly. Each folder comes before what is inside it. */

@@ -26,6 +26,7 @@ import { usageError } from "../usage-error.ts";
 import { labelOption, pairsOption, variableOf } from "../values.ts";
 import { PROGRAM_SYNTAX, type ProgramWords, readProgram } from "./program-option.ts";
 import { type NetworkDraft, type VmDraft, withPrograms } from "./vm-draft.ts";
+import { withFittingMounts } from "#model/vm/vm-files.ts";
 import { MOUNT_FORM, readMount } from "./read-mount.ts";
 import { sendMounts } from "./send-mounts.ts";
 import { excessOfPorts, parseDisk, parsePublishedPorts, readInputFile, readSshKeys } from "./vm-input.ts";
@@ -136,7 +137,7 @@ export async function readVmDraft(
   context: CommandContext,
 ): Promise<VmDraft> {
   const { io, printer } = context;
-  const draft = vmDraftFromOptions(values, io.environment);
+  const draft = withFittingMounts(vmDraftFromOptions(values, io.environment));
   const warnings: string[] = [];
   const reading = { directory: ".", environment: io.environment, warn: (text: string) => void warnings.push(text) };
   const environment = withEnvFiles(draft.environment ?? [], (values["envFile"] ?? []) as readonly string[], reading);

@@ -23,8 +23,9 @@ export interface FileMount {
   readonly entries: readonly MountedEntry[];
   /** With it, the entries have no content, and may leave out what is inside a folder. */
   readonly archive?: FileArchive;
-  /** Only the client that has read the files knows where they are. */
+  /** Only the client that has read the files knows where they are, and how many there are. */
   readonly source?: string;
+  readonly fileCount?: number;
 }
 
 export interface FileArchive {
@@ -49,16 +50,13 @@ const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
 const CHECKSUM = /^[0-9a-f]{8,64}$/;
 const DIGEST = /^sha256:[0-9a-f]{64}$/;
 
-export const TOO_MUCH_HINT = `A VM may mount ${formatSize(MAXIMUM_MOUNTED_BYTES)} in ${formatCount(MAXIMUM_MOUNTED_FILES)} files. Put more into the image, or on a volume.`;
+export const TOO_MUCH_HINT = `A VM may mount ${formatSize(MAXIMUM_MOUNTED_BYTES)} in ${formatCount(MAXIMUM_MOUNTED_FILES)} files and folders. Put more into the image, or on a volume.`;
 
 const compare = (left: string, right: string): number => (left < right ? -1 : 1);
 
 /** Sorts them, so that an outer mount comes before an inner one. @throws BlixardError INVALID_ARGUMENT */
 export function parseVmFiles(value: unknown, field: string): readonly FileMount[] {
   const mounts = listOf(value, field).map((mount, index) => parseMount(mount, `${field}[${index}]`));
-  if (mounts.length > MAXIMUM_MOUNTS) {
-    throw invalid(field, `${mounts.length} mounts are too many`, `Use at most ${MAXIMUM_MOUNTS}, or mount a folder.`);
-  }
   checkSizes(mounts, field);
   for (const mount of mounts) {
     const isOuter = (other: FileMount): boolean =>
@@ -66,10 +64,32 @@ export function parseVmFiles(value: unknown, field: string): readonly FileMount[
     const other = mounts.find((each) => each !== mount && isOuter(each));
     if (other !== undefined) throw invalid(field, `${other.path} is used twice`, "Give each file its own path.");
   }
+  return asListedTogether(mounts);
+}
+
+function asListedTogether(mounts: readonly FileMount[]): readonly FileMount[] {
   return shortenListings(mounts.toSorted((left, right) => compare(left.path, right.path)));
 }
 
+/**
+ * A client reads each mount by itself, but the limits are for all mounts of a VM. This checks them before anything is
+ * sent, and leaves out the entries that admission would not keep, and that a message has no room for.
+ * @throws BlixardError INVALID_ARGUMENT
+ */
+export function withFittingMounts<T extends { readonly files?: readonly FileMount[] | undefined }>(draft: T): T {
+  const { files } = draft;
+  if (files === undefined) return draft;
+  const count = files.reduce((sum, { fileCount = 0 }) => sum + fileCount, 0);
+  if (count > MAXIMUM_MOUNTED_FILES)
+    throw invalid("spec.files", `${formatCount(count)} files are too many`, TOO_MUCH_HINT);
+  checkSizes(files, "spec.files");
+  return { ...draft, files: asListedTogether(files) };
+}
+
 function checkSizes(mounts: readonly FileMount[], field: string): void {
+  if (mounts.length > MAXIMUM_MOUNTS) {
+    throw invalid(field, `${mounts.length} mounts are too many`, `Use at most ${MAXIMUM_MOUNTS}, or mount a folder.`);
+  }
   const sumOf = (sizeOf: (mount: FileMount) => number | undefined): number =>
     mounts.reduce((sum, mount) => sum + (sizeOf(mount) ?? 0), 0);
   if (

@@ -37,8 +37,8 @@ export interface CalledNode {
   stream(method: DescMethod, request: Message | AsyncIterable<object>, signal: AbortSignal): AsyncIterable<Message>;
 }
 
-/** A VM with user data and variables fits into this. */
-export const MAXIMUM_REQUEST_BYTES = 256 * 1024;
+/** The API takes this much JSON, so the console refuses nothing that the node would accept. */
+export const MAXIMUM_REQUEST_BYTES = 2 * 2 ** 20;
 const STALL_TIMEOUT_MS = 60_000;
 
 const unaryMethods: readonly DescMethodUnary[] = [
