@@ -35,8 +35,8 @@ export function splitProgram(spec: WithPrograms, text: string): { readonly progr
     : { program, item: text.slice(program.length + 1) };
 }
 
-/** The target of a secret has a colon only after the name of a program. */
+/** For the target of a secret or a mount. A variable such as `Logging:Level` stays whole, because no program has that name. */
 export function splitTarget(text: string): { readonly program: string | undefined; readonly target: string } {
-  const colon = text.indexOf(":");
-  return { program: colon === -1 ? undefined : text.slice(0, colon), target: text.slice(colon + 1) };
+  const program = /^[a-z][a-z0-9-]*(?=:)/.exec(text)?.[0];
+  return { program, target: program === undefined ? text : text.slice(program.length + 1) };
 }

@@ -60,6 +60,8 @@ import { requireMountableSize, splitVolume } from "#model/vm/vm-disk.ts";
 import { pinPrograms } from "#model/image/program-images.ts";
 import { notesOfPorts } from "./port-notes.ts";
 import { hasNewMarks } from "#model/secret/credential-marks.ts";
+import { hasSameSecrets } from "#model/secret/vm-secrets.ts";
+import { pinSecrets } from "#kinds/declared/secret/vm-secrets.ts";
 import { hasSameAfter } from "#model/after.ts";
 import { findPinnedImage } from "#kinds/vm-settings.ts";
 
@@ -95,6 +97,9 @@ export function createVmPlanner(common: Planning): (target: Target) => Transitio
     const wanted = parseWanted(planning, target, own);
     // What is missing here is declared, and has a problem of its own.
     if (!wanted.uses.every(exists)) return undefined;
+    // Otherwise, only the write would refuse values that no guest can get, and the apply would have to go back.
+    if (vm === undefined || !hasSameSecrets(wantedSettings(vm.intent).spec, wanted.values))
+      pinSecrets(planned, target.project, wanted.values);
     if (vm === undefined) return planCreation(planning, target, wanted);
     const transition = planChange(planning, target, vm, wanted);
     const needsNode = vm.placement?.nodeId === undefined && transition.step === undefined;

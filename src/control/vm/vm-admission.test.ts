@@ -376,7 +376,7 @@ test("a reference to a secret is refused wherever the guest would take its text 
   const { admission } = await createBench(t);
   for (const [settings, message] of [
     [{ environment: ["URL=postgres://shop:${secret:DB_PASSWORD}@db"] }, /URL does not name a secret/],
-    [{ environment: ["db.url=${secret:db}"] }, /cannot have a secret/],
+    [{ environment: ["db/url=${secret:db}"] }, /cannot have a secret/],
     [{ command: ["redis-server", "--requirepass", "${secret:db}"] }, /^spec.command: it names a secret/],
   ] as const) {
     await assert.rejects(admission.createVm({ name: "web", spec: { ...demo, ...settings } }), { message });

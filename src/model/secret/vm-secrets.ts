@@ -5,6 +5,7 @@
  * a cipher between QEMU and the file that survives the daemon.
  */
 import { BlixardError } from "#base/errors.ts";
+import { hasSameContent } from "#base/same-content.ts";
 import { describe, invalid, keyOfPair, parseObjectName } from "../names.ts";
 import { splitTarget } from "../program-names.ts";
 
@@ -32,9 +33,15 @@ export const MAXIMUM_VM_SECRETS = 32;
 /** The values of all targets of one VM have at most this size. */
 export const MAXIMUM_VM_SECRET_BYTES = 512 * 1024;
 
+/**
+ * As for other variables, Java and .NET programs read names with dots, dashes and colons. A name with a slash is a path
+ * that is not absolute. Messages cannot have the key `__proto__`.
+ */
+const VARIABLE_NAME = /(?!__proto__$)[^\s\p{C}="'`$#/]+(?<![+?:])/u;
+const FILE_PATH = /(?:\/(?!\.\.?(?:\/|$))[\w.@+-]+)+/;
+
 export const secretTargetRule = {
-  // Messages cannot have the key `__proto__`.
-  pattern: /^(?=.{1,255}$)(?:[a-z][a-z0-9-]*:)?(?:(?!__proto__$)[A-Za-z_]\w*|(?:\/(?!\.\.?(?:\/|$))[\w.@+-]+)+)$/,
+  pattern: new RegExp(`^(?=.{1,255}$)(?:[a-z][a-z0-9-]*:)?(?:${VARIABLE_NAME.source}|${FILE_PATH.source})$`, "u"),
   text: "the name of a variable, such as DB_PASSWORD, or the absolute path of a file, such as /run/secrets/key",
 };
 
@@ -89,6 +96,10 @@ export function secretSourcesOf(vm: {
   return [vm.spec.secrets, vm.spec.environment.filter(namesSecret), vm.secretVersions] as const;
 }
 
+export function hasSameSecrets(one: SecretUser, other: SecretUser): boolean {
+  return hasSameContent(secretSourcesOf({ spec: one }), secretSourcesOf({ spec: other }));
+}
+
 /** @param read returns the value of a secret. @throws errors of `read` */
 export function secretValuesOf({ secrets, environment }: SecretUser, read: (name: string) => Uint8Array): SecretValues {
   const encoder = new TextEncoder();
@@ -113,7 +124,7 @@ export function checkSecretReferences(
   for (const variable of variables) {
     const name = keyOfPair(variable);
     if (isFileTarget(name) || !secretTargetRule.pattern.test(name)) {
-      const hint = "Use letters, digits and '_' for the name of a variable with a secret.";
+      const hint = "Use a name of at most 255 characters, without '/', '$' and '#'.";
       throw invalid("spec.environment", `${describe(name)} cannot have a secret`, hint);
     }
     if (namesSecret(variable.replaceAll(REFERENCE, ""))) {

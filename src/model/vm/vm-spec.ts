@@ -16,7 +16,7 @@ import type { VmSpec } from "./vm.ts";
 import { MAXIMUM_DISKS, type VmDiskInput, splitVolume } from "./vm-disk.ts";
 import { requestFieldName, vmFieldEntries, type VmFieldName, vmFields, type VmSpecValues } from "./vm-fields.ts";
 import { publishedPortOf, type VmNetworkInput } from "./vm-network.ts";
-import { splitProgram } from "../program-names.ts";
+import { splitProgram, splitTarget } from "../program-names.ts";
 import { checkStartOrder, checkProgramMounts } from "./vm-programs.ts";
 import { parseCredentialMarks, type WithMarks } from "../secret/credential-marks.ts";
 import { checkSecretReferences, hasSecrets, namesSecret } from "../secret/vm-secrets.ts";
@@ -146,7 +146,7 @@ function checkPrograms(values: VmSpecValues, field: string): void {
   checkProgramMounts(programs, [...disks, ...volumes.map(splitVolume)], field);
   const targets = [...Object.keys(values.secrets), ...values.environment.filter(namesSecret).map(keyOfPair)];
   for (const [key, texts] of Object.entries({ secrets: targets, files: values.files.map(({ path }) => path) })) {
-    const stray = texts.find((text) => splitProgram(values, text).item.includes(":"));
+    const stray = texts.find((text) => splitProgram(values, text).item !== splitTarget(text).target);
     if (stray === undefined) continue;
     const hint = "Add the program, or leave out its name and the colon.";
     throw invalid(`${field}.${key}`, `${describe(stray)} is for a program that the VM does not have`, hint);

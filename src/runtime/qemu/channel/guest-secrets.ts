@@ -5,6 +5,8 @@ import type { AgentSession } from "./agent-port.ts";
 import { requireSuccess } from "./guest-commands.ts";
 import { splitTarget } from "#model/program-names.ts";
 
+const SHELL_NAME = /^[A-Za-z_]\w*$/;
+
 /** Repeating it has no further effect. @throws BlixardError GUEST_REQUEST_FAILED, and the errors of the stream */
 export async function sendSecrets(session: AgentSession, secrets: SecretValues): Promise<void> {
   const stream = session.open({ kind: "request", words: ["hook", "receive-secrets"] });
@@ -25,9 +27,10 @@ function secretsScript(secrets: SecretValues): string {
 function callOf(target: string, value: Uint8Array): string {
   const bytes = Buffer.from(value).toString("latin1");
   if (isFileTarget(target)) return `add_secret_file ${quoteForShell(target)} ${printfFormat(bytes)}`;
-  // Shells and systemd read double quotes alike.
-  const assignment = `${target}="${bytes.replaceAll(/["$\\`]/g, "\\$&")}"\n`;
-  return `add_secret_variable ${printfFormat(`${target}=${bytes}\0`)} ${printfFormat(assignment)}`;
+  // Shells and systemd read double quotes alike. With any other name, a shell would run the line as a command.
+  const assignment = SHELL_NAME.test(target) ? `${target}="${bytes.replaceAll(/["$\\`]/g, "\\$&")}"\n` : "";
+  const name = Buffer.from(target).toString("latin1");
+  return `add_secret_variable ${printfFormat(`${name}=${bytes}\0`)} ${printfFormat(assignment)}`;
 }
 
 /** `printf` is part of the shell, so it writes any bytes without a process that has them as arguments. */
