@@ -50,6 +50,8 @@ static size_t list_mounts(struct mount mounts[static MAXIMUM_MOUNTS]) {
 }
 
 // figures → UNIX_MS LOADAVG MEMINFO NET_DEV, and for each file system: DEVICE PATH TYPE TOTAL FREE AVAILABLE
+// One more word follows, with "INODES/FREE_INODES " for each of them. An image keeps its agent and may run on a node of
+// any release, so readers must cope both with and without it.
 void report_figures(uint32_t stream, char **) {
   char load[64], memory[256], network[2048], *payload = next_payload();
   read_text("/proc/loadavg", load, sizeof load);
@@ -60,6 +62,7 @@ void report_figures(uint32_t stream, char **) {
 
   struct mount mounts[MAXIMUM_MOUNTS];
   size_t count = list_mounts(mounts), reported = 0;
+  char inodes[MAXIMUM_REPORTED * 2 * sizeof(struct digits) + 1] = "";
   for (struct mount *mount = mounts; mount < mounts + count && reported < MAXIMUM_REPORTED; mount++) {
     struct statfs space;
     const char *path = after(mount->path, settings.root);
@@ -68,8 +71,12 @@ void report_figures(uint32_t stream, char **) {
                    WORDS(mount->device, *path == 0 ? "/" : path, mount->type,
                          decimal(space.f_blocks * space.f_frsize).text, decimal(space.f_bfree * space.f_frsize).text,
                          decimal(space.f_bavail * space.f_frsize).text));
+    size_t known = length_of(inodes);
+    join(inodes + known, sizeof inodes - known,
+         WORDS(decimal(space.f_files).text, "/", decimal(space.f_ffree).text, " "));
     reported++;
   }
+  length += pack(payload + length, MAXIMUM_DATA - length, WORDS(inodes));
   send_frame(RESULT, 0, stream, length);
 }
 

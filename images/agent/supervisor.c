@@ -7,12 +7,18 @@
 #include "agent.h"
 
 #include <linux/sched.h>
+#include <poll.h>
 #include <signal.h>
 #include <sys/ptrace.h>
+#include <sys/signalfd.h>
+#include <sys/sysinfo.h>
 #include <sys/wait.h>
 #include <time.h>
 
 enum { RUNNING = -1, FAILED = GUEST_FAILED << 8, LOOK_INTERVAL_MS = 20, MAXIMUM_GRACE_SECONDS = 86400 };
+// The end of a program is due to a kill for lack of memory only if it follows within this time. The kernel counts the
+// kill before it frees the memory, which takes longer in a large guest. A program that exits may also do so by itself.
+enum { EXIT_AFTER_KILL_MS = 3000, SIGNAL_AFTER_KILL_MS = 10000, FREED_BYTES_PER_MS = 4 << 20 };
 
 static const uint64_t awaited_signals = SIGNAL_BIT(SIGCHLD) | SIGNAL_BIT(SIGTERM);
 
@@ -21,7 +27,36 @@ static struct {
   int stop_signal, process;
   // On the monotonic clock. 0: nobody has asked for a stop.
   long deadline_ms;
+  // Descriptors for the awaited signals, and for `memory.events` of the group.
+  int signals, memory_events;
+  // The group has had this many kills for lack of memory, and this run has seen the last one at this time. 0: none.
+  uint64_t memory_kills;
+  long memory_kill_ms;
 } run;
+
+// A read through this descriptor also ends its event.
+static uint64_t count_memory_kills(void) {
+  char events[256] = "";
+  sys(pread64, run.memory_events, events, sizeof events - 1, 0);
+  return find_number(events, "oom_kill ", 10);
+}
+
+static void read_memory_events(void) {
+  uint64_t kills = count_memory_kills();
+  if (kills > run.memory_kills) run.memory_kill_ms = now_ms(CLOCK_MONOTONIC);
+  run.memory_kills = kills;
+}
+
+static bool has_lacked_memory(int status) {
+  // A shell or an init reports with this exit code that its child was killed.
+  if (WIFSIGNALED(status) ? WTERMSIG(status) != SIGKILL : WEXITSTATUS(status) != 128 + SIGKILL) return false;
+  struct sysinfo guest;
+  sys(sysinfo, &guest);
+  long limit_ms = WIFSIGNALED(status) ? SIGNAL_AFTER_KILL_MS : EXIT_AFTER_KILL_MS;
+  limit_ms += guest.totalram / FREED_BYTES_PER_MS;
+  read_memory_events();
+  return run.memory_kill_ms != 0 && now_ms(CLOCK_MONOTONIC) - run.memory_kill_ms <= limit_ms;
+}
 
 // The file `stop` has the seconds that the program gets, maybe with tenths. A later request can only shorten them.
 static void read_stop_request(void) {
@@ -33,13 +68,16 @@ static void read_stop_request(void) {
   if (run.deadline_ms == 0 || deadline_ms < run.deadline_ms) run.deadline_ms = deadline_ms;
 }
 
-// Waits for a change of the process or a request to stop, at most this long. Returns whether there is time left.
+// Waits for a change of the process or its memory, or a request to stop, at most this long.
+// Returns whether there is time left.
 static bool await_news(long limit_ms) {
   long left_ms = run.deadline_ms == 0 ? limit_ms : run.deadline_ms - now_ms(CLOCK_MONOTONIC);
   if (left_ms <= 0) return false;
-  long wait_ms = MINIMUM(left_ms, limit_ms);
-  struct timespec timeout = {wait_ms / 1000, wait_ms % 1000 * 1000000};
-  if (sys(rt_sigtimedwait, &awaited_signals, NULL, &timeout, sizeof awaited_signals) == SIGTERM) read_stop_request();
+  struct pollfd sources[] = {{run.signals, POLLIN, 0}, {run.memory_events, POLLPRI, 0}};
+  sys(poll, sources, COUNT_OF(sources), MINIMUM(left_ms, limit_ms));
+  if (sources[1].revents != 0) read_memory_events();
+  struct signalfd_siginfo signal;
+  if (sys(read, run.signals, &signal, sizeof signal) > 0 && signal.ssi_signo == SIGTERM) read_stop_request();
   return true;
 }
 
@@ -103,7 +141,6 @@ static int await_end(void) {
 }
 
 static long start_process(char **command, char **environment) {
-  sys(mkdir, run.group, 0755);
   int group = open_file(run.group, O_RDONLY | O_DIRECTORY);
   struct clone_args arguments = {
       .flags = CLONE_NEWPID | CLONE_NEWNS | CLONE_NEWIPC | CLONE_NEWCGROUP | CLONE_INTO_CGROUP,
@@ -117,12 +154,6 @@ static long start_process(char **command, char **environment) {
   sys(setsid);
   sys(execve, command[0], command, environment);
   exit_with(GUEST_FAILED);
-}
-
-static uint64_t count_memory_kills(void) {
-  char path[PATH_MAX], events[256];
-  read_text(JOIN(path, run.group, "/memory.events"), events, sizeof events);
-  return find_number(events, "oom_kill ", 10);
 }
 
 static bool write_file(const char *name, const char *const *parts) {
@@ -142,17 +173,18 @@ bool supervise(const char *folder, const char *group, const char *stop_signal, c
   run.stop_signal = signal;
   // A request is written before its signal is sent. In this order, none is missed.
   block_signals(awaited_signals);
+  run.signals = sys(signalfd4, -1, &awaited_signals, sizeof awaited_signals, SFD_NONBLOCK | SFD_CLOEXEC);
+  if (run.signals < 0) return false;
   write_file("/supervisor", WORDS(decimal(sys(getpid)).text, "\n"));
   read_stop_request();
 
-  uint64_t earlier_kills = count_memory_kills();
+  sys(mkdir, group, 0755);
+  run.memory_events = open_file(JOIN(path, group, "/memory.events"), O_RDONLY);
+  run.memory_kills = count_memory_kills();
   run.process = start_process(command, environment);
   if (run.process < 0) complain(WORDS("the program cannot be started: error ", decimal(-run.process).text, "\n"));
   int status = run.process < 0 ? FAILED : await_end();
   sys(unlink, JOIN(path, folder, "/process"));
   sys(unlink, JOIN(path, folder, "/supervisor"));
-  // A shell or an init reports with this exit code that its child was killed.
-  bool was_killed = WIFSIGNALED(status) ? WTERMSIG(status) == SIGKILL : WEXITSTATUS(status) == 128 + SIGKILL;
-  bool lacked_memory = was_killed && count_memory_kills() > earlier_kills;
-  return write_file("/status", WORDS(decimal(status).text, lacked_memory ? " true\n" : " false\n"));
+  return write_file("/status", WORDS(decimal(status).text, has_lacked_memory(status) ? " true\n" : " false\n"));
 }

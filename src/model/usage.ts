@@ -1,4 +1,5 @@
 /** Declares the usage figures of VMs and nodes. `Usage` in the API describes the figures. */
+import type { DiskSpace } from "./file-space.ts";
 
 export const usageFigures = [
   "cpu",
@@ -79,12 +80,7 @@ export interface VmUsage {
   readonly vcpus: number;
   readonly memoryLimitBytes: number;
   readonly usage: UsagePoint;
-  readonly fileSystems: readonly {
-    readonly mountPoint: string;
-    readonly sizeBytes: number;
-    readonly usedBytes: number;
-    readonly freeBytes: number;
-  }[];
+  readonly fileSystems: readonly (DiskSpace & { readonly mountPoint: string })[];
 }
 
 export interface NodeUsage {

@@ -16,6 +16,7 @@
  */
 import type { Duplex, Readable, Writable } from "node:stream";
 import type { SecretMask } from "#model/secret/secret-mask.ts";
+import type { Listener } from "#model/network/listeners.ts";
 import type { DiskUse } from "#disks/rules/volume-growth.ts";
 
 export interface GuestChannel {
@@ -52,6 +53,8 @@ export interface GuestChannel {
    * the `error` event.
    */
   connectPort(port: number, signal: AbortSignal): Promise<Duplex>;
+  /** Lists the TCP sockets of its programs. Undefined: the guest cannot say. */
+  listListeners(signal: AbortSignal): Promise<readonly Listener[] | undefined>;
   figures(signal: AbortSignal): Promise<GuestFigures>;
   /** Says how full the mounted disks are. */
   measureDisks(signal: AbortSignal): Promise<readonly DiskUse[]>;
@@ -170,6 +173,9 @@ export interface GuestFileSystem {
   readonly usedBytes: number;
   /** Users other than root can write this much. */
   readonly availableBytes: number;
+  /** Each file and folder takes one. Absent: their number is not limited, or not known. */
+  readonly inodes?: number;
+  readonly freeInodes?: number;
 }
 
 export interface FrozenFileSystems {

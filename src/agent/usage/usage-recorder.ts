@@ -127,11 +127,13 @@ export function createUsageRecorder({ vms, readHost, charts, clock }: UsageRecor
       return [];
     const { vcpus, memoryBytes: memoryLimitBytes } = assignment.spec;
     const fileSystems = (last.guest?.fileSystems ?? []).map(
-      ({ mountPoint, totalBytes, usedBytes, availableBytes }) => ({
+      ({ mountPoint, totalBytes, usedBytes, availableBytes, inodes, freeInodes }) => ({
         mountPoint,
         sizeBytes: totalBytes,
         usedBytes,
         freeBytes: availableBytes,
+        inodes,
+        freeInodes,
       }),
     );
     return [{ vmId, name, project, vcpus, memoryLimitBytes, usage: last.point, fileSystems }];

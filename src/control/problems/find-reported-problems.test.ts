@@ -51,6 +51,19 @@ test("a filling disk is a problem of its project, if the node of its VM says so"
   assert.deepEqual(find({ b: filling }), []);
 });
 
+test("a disk without free inodes is full, however many bytes it has", () => {
+  const space = { sizeBytes: GIBIBYTE, usedBytes: 0, freeBytes: GIBIBYTE, inodes: 1_000, freeInodes: 0 };
+  const [ofGuest] = find({
+    a: { fillingGuests: [{ vmId: intent.id, fileSystems: [{ ...space, mountPoint: "/srv" }] }] },
+  });
+  assert.equal(ofGuest?.title, "A disk of VM db is full");
+  assert.match(ofGuest.reason, /all its 1,000 inodes are used/);
+  assert.match(
+    find({ a: { fillingDisk: { ...space, freeInodes: 5 } } })[0]?.reason ?? "",
+    /Only 5 of its 1,000 inodes/,
+  );
+});
+
 test("a new leader does not end what a node has reported before that node has answered", () => {
   const [problem = assert.fail()] = find({ a: filling });
   const unknown = [undefined, checksOf({ b: {} }), checksOf({ a: {} })].map((each) => isUnknown(view, each, problem));

@@ -7,10 +7,10 @@ import { projectKind } from "#kinds/declared/project.ts";
 import { userOf, volumeKind } from "#kinds/declared/volume.ts";
 import type { Node } from "#model/cluster/node.ts";
 import { isAnswering } from "#model/cluster/node-verdict.ts";
-import { freeBytesOf } from "#model/file-space.ts";
+import { freeBytesOf, isFull as isSpaceFull, isShortOfInodes } from "#model/file-space.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { countText, someNames } from "#view/counts.ts";
-import { vmSpaceWarnings } from "#view/file-system-texts.ts";
+import { freeInodesText, vmSpaceWarnings } from "#view/file-system-texts.ts";
 import { nodePath, objectPath, vmPath } from "#view/paths.ts";
 import { minuteText, timeFromMessage } from "#wire/common-codec.ts";
 import { listedVmToMessage } from "#wire/vm-message.ts";
@@ -94,13 +94,18 @@ function findFullDisk(node: Node, answers: NodeChecks["answers"]): readonly Find
   const isFull = node.hasFullDisk === true;
   if (!isFull && space === undefined) return [];
   const free = space && `${approximateSize(freeBytesOf(space))} of ${approximateSize(space.sizeBytes)} are free`;
+  const inodes = space && isShortOfInodes(space) ? `Only ${freeInodesText(space)}` : undefined;
   return [
     {
       ...aboutNode(node),
       kind: "disk_filling",
       severity: isFull ? "failure" : "warning",
       title: `The disk of ${node.id} is ${isFull ? "full" : "nearly full"}`,
-      reason: sentences(free, "On a full disk, VMs cannot start, guests cannot write, and a server's store stops"),
+      reason: sentences(
+        free,
+        inodes,
+        "On a full disk, VMs cannot start, guests cannot write, and a server's store stops",
+      ),
       advice: "Free space there. `blixard trash list -A` and `blixard image list` show what may not be needed.",
       graceMs: grace.certainMs,
     },
@@ -118,7 +123,7 @@ function findFullGuests(view: StoreView, [node, { fillingGuests }]: Answer): rea
       Map.groupBy(fileSystems, ({ mountPoint }) => volumeAt(mountPoint)),
       ([volume, spaces]): Finding => {
         const parts = vmSpaceWarnings(message, spaces).map((text) => text.split(/(?<=\.) (?=Delete|`)/));
-        const isFull = spaces.some((space) => freeBytesOf(space) === 0);
+        const isFull = spaces.some(isSpaceFull);
         const what = volume === undefined ? `A disk of VM ${name}` : `Volume ${volume}`;
         return {
           kind: "disk_filling",

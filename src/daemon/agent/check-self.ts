@@ -1,7 +1,7 @@
 /** Collects what is wrong on this node and is not in the store. The leader asks for it, and makes the problems. */
 import { create } from "@bufbuild/protobuf";
 import { type CheckNodeResponse, CheckNodeResponseSchema } from "#gen/api/blixard/node/v1/problem_pb.ts";
-import { isNearlyFull } from "#model/file-space.ts";
+import { type DiskSpace, isNearlyFull, isShortOfInodes } from "#model/file-space.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
 import { taskToMessage } from "#wire/node-message.ts";
 import type { LocalNode } from "../cluster/server-link.ts";
@@ -10,6 +10,10 @@ import { listCertificates } from "../telemetry/certificate-expirations.ts";
 
 /** A large disk with this much room is in no danger, whatever share of it that is. */
 const AMPLE_BYTES = 20 * 2 ** 30;
+
+function isInDanger(space: DiskSpace): boolean {
+  return isShortOfInodes(space) || (isNearlyFull(space) && space.freeBytes < AMPLE_BYTES);
+}
 
 export async function checkSelf(
   { telemetry, diskSpace }: Pick<StartEnvironment, "telemetry" | "diskSpace">,
@@ -36,7 +40,7 @@ export async function checkSelf(
     fillingGuests: guests
       .map(({ vmId, fileSystems }) => ({ vmId, fileSystems: fileSystems.filter(isNearlyFull) }))
       .filter(({ fileSystems }) => fileSystems.length > 0),
-    ...(space !== undefined && isNearlyFull(space) && space.freeBytes < AMPLE_BYTES && { fillingDisk: space }),
+    ...(space !== undefined && isInDanger(space) && { fillingDisk: space }),
     certificates: Array.from(listCertificates(telemetry.metrics), ([role, expiryTimeMs]) => {
       return { role, expiryTime: timeToMessage(expiryTimeMs) };
     }),

@@ -18,7 +18,8 @@ export function watchDisk(
   let space: DiskSpace | undefined;
   const watching = tasks.repeat({ name: "disk_space", clock }, async () => {
     const { bavail, bfree, blocks, bsize, ffree, files } = await statfs(dataDir);
-    space = { sizeBytes: blocks * bsize, usedBytes: (blocks - bfree) * bsize, freeBytes: bavail * bsize };
+    const bytes = { sizeBytes: blocks * bsize, usedBytes: (blocks - bfree) * bsize, freeBytes: bavail * bsize };
+    space = { ...bytes, ...(files > 0 && { inodes: files, freeInodes: ffree }) };
     const wasFull = isFull;
     // Some file systems report no size, or no number of files.
     isFull = (blocks > 0 && bavail * bsize < FULL_BELOW_BYTES) || (files > 0 && ffree === 0);

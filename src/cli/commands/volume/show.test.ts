@@ -59,6 +59,22 @@ test("a full or filling volume shows its free space, and a warning with the comm
   assert.match(details, /The root disk is nearly full: 5 MiB are free.*`blixard vm update box --disk-size 128MiB/);
 });
 
+test("a volume that runs out of inodes says so, and names a size that has more of them", async () => {
+  let freeInodes = 0;
+  await using node = await FakeNode.start({
+    volumes: { getVolume: () => aVolume("data", "box") },
+    usage: { getVmUsage: () => ({ fileSystems: [{ ...aSpace("/data", 1, 55), inodes: 8_192, freeInodes }] }) },
+  });
+  async function show(free: number): Promise<string> {
+    freeInodes = free;
+    return (await runOn(node, ["volume", "get", "data"])).io.output;
+  }
+  assert.match(await show(0), /55 MiB free, 100% of inodes used[^]*is full: all its 8,192 inodes .* --size 256MiB/);
+  assert.match(await show(819), /is nearly full: 819 of its 8,192 inodes are free/);
+  assert.doesNotMatch(await show(820), /Warning/);
+  assert.doesNotMatch(await show(8_000), /inodes/);
+});
+
 test("vm get says that the root's file system has not grown with its disk", async () => {
   async function details(fileSystemMebibytes: number): Promise<string> {
     const vm = {

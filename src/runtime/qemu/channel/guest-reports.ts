@@ -50,7 +50,12 @@ export function parseFigures(
   const totalBytes = Math.min(parseCount(/^MemTotal: *(\d+)/m.exec(meminfo)?.[1]) * 1024, memoryBytes);
   const availableBytes = Math.min(parseCount(/^MemAvailable: *(\d+)/m.exec(meminfo)?.[1]) * 1024, totalBytes);
   const count = Math.min(Math.floor(rest.length / WORDS_OF_FILE_SYSTEM), MAXIMUM_FILE_SYSTEMS);
-  const all = Array.from({ length: count }, (_, index) => parseFileSystem(rest.slice(index * WORDS_OF_FILE_SYSTEM)));
+  // An image keeps the agent that it was imported with, and an older one does not send this last word.
+  const inodes = rest.length % WORDS_OF_FILE_SYSTEM === 1 ? (rest.at(-1) ?? "").split(" ", count) : [];
+  const all = Array.from({ length: count }, (_, index) => ({
+    ...parseFileSystem(rest.slice(index * WORDS_OF_FILE_SYSTEM)),
+    ...parseInodes(inodes[index]),
+  }));
   // A later mount hides an earlier one in the same place.
   const fileSystems = [...new Map(all.map((each) => [each.mountPoint, each])).values()];
   return {
@@ -93,6 +98,13 @@ function parseFileSystem([device, path, type, total, free, available]: readonly 
     usedBytes: Math.max(0, totalBytes - parseCount(free)),
     availableBytes: Math.min(parseCount(available), totalBytes),
   };
+}
+
+/** Some file systems, such as Btrfs, have no fixed number of them, and report 0. */
+function parseInodes(text = "0/0"): Pick<GuestFileSystem, "inodes" | "freeInodes"> {
+  const [total, free] = text.split("/");
+  const inodes = parseCount(total);
+  return inodes === 0 ? {} : { inodes, freeInodes: Math.min(parseCount(free), inodes) };
 }
 
 function parseName(text = ""): string {

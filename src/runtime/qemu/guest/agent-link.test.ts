@@ -166,6 +166,16 @@ describe("a hostile agent", () => {
     });
   });
 
+  it("cannot report more free inodes than it has, and need not have a fixed number of them", async () => {
+    const fileSystem = (path: string) => ["/dev/sda", path, "ext4", "10", "5", "5"];
+    const figures = ["done", "0", "0 0 0", MEMINFO, "", ...["/a", "/b", "/c"].flatMap(fileSystem), "8/2 0/0 8/99 "];
+    const { link } = start({ note: anInstanceNote({ expectsAgent: true }) }, { figures });
+    assert.deepEqual(
+      (await link.figures(never)).fileSystems.map(({ inodes, freeInodes }) => `${inodes} ${freeInodes}`),
+      ["8 2", "undefined undefined", "8 8"],
+    );
+  });
+
   it("causes only errors of Blixard with any frames and bytes, and nothing waits for ever", async () => {
     const word = fc.oneof(
       fc.constantFrom("done", "error", "0", "2", "38", "request", "file", "__proto__", MEMINFO),

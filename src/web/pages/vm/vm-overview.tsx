@@ -5,6 +5,7 @@ import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
 import { freeBytesOf } from "#model/file-space.ts";
+import { freeInodesText, hasNotableInodes } from "#view/file-system-texts.ts";
 import { groupRefusals } from "#model/vm/refusal-groups.ts";
 import { countText } from "#view/counts.ts";
 import { objectPath } from "#view/paths.ts";
@@ -70,6 +71,7 @@ function presentUsage({ current, fileSystems }: GetVmUsageResponse) {
         {fileSystems.map((space, index) => (
           <Titled key={index} title={`File system ${space.mountPoint}`}>
             <BytesUsed amount={space.usedBytes} total={space.usedBytes + freeBytesOf(space)} />
+            {hasNotableInodes(space) && <div>{freeInodesText(space)}</div>}
           </Titled>
         ))}
       </>
