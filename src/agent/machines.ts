@@ -9,6 +9,7 @@ import type { SnapshotChange, VmSnapshot } from "#disks/rules/vm-snapshot.ts";
 import type { GuestCommand, GuestFiles, GuestProcess } from "#runtime/guest-channel.ts";
 import type { GuestSave, MachineConsole } from "#runtime/runtime.ts";
 import type { Duplex } from "node:stream";
+import type { Listener } from "#model/network/listeners.ts";
 import type { DiskUse } from "#disks/rules/volume-growth.ts";
 
 export interface Machines {
@@ -68,6 +69,7 @@ export interface Guests {
   findCommand(vmId: string, id: string): GuestProcess | undefined;
   files(vmId: string, user: string | undefined, program: string | undefined): GuestFiles;
   connectPort(vmId: string, port: number, signal: AbortSignal): Promise<Duplex>;
+  listListeners(vmId: string, signal: AbortSignal): Promise<readonly Listener[] | undefined>;
   measureDisks(vmId: string, signal: AbortSignal): Promise<readonly DiskUse[]>;
 }
 

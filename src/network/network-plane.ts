@@ -17,6 +17,8 @@ import type {
   TunnelEndpoint,
 } from "#model/network/network.ts";
 import type { RecentRequests, ServiceTraffic } from "#model/network/traffic.ts";
+import type { ServiceTraffic } from "#model/network/traffic.ts";
+import type { Listener } from "#model/network/listeners.ts";
 import type { GuestInterfaces } from "./guest-interface.ts";
 
 export interface NetworkPlane {
@@ -149,9 +151,15 @@ export interface MemberUses {
 /** `silent`: the guest neither accepts nor refuses the connection. */
 export type PortState = "listening" | "refused" | "silent";
 
+export interface PortReport {
+  readonly state: PortState;
+  /** Undefined: the port accepts connections, or the guest cannot say where it listens. */
+  readonly listeners?: readonly Listener[] | undefined;
+}
+
 /** The planes of all nodes, for servers. The first parameter is the node that answers. Every method throws if it does not. */
 export interface NodePlanes {
   inspect(nodeId: string, networkId: string, signal: AbortSignal): Promise<NetworkReport | undefined>;
   probePath(nodeId: string, networkId: string, toNodeId: string, signal: AbortSignal): Promise<PathReport>;
-  probePort(nodeId: string, vmId: string, port: number, signal: AbortSignal): Promise<PortState>;
+  probePort(nodeId: string, vmId: string, port: number, signal: AbortSignal): Promise<PortReport>;
 }

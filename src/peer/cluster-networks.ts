@@ -1,18 +1,49 @@
 /** The data planes of all nodes: this node's own, or a call to another node. */
 import type { Client } from "@connectrpc/connect";
 import { NodeNetworkService, type ProbePathResponse } from "#gen/api/blixard/node/v1/network_pb.ts";
+import type { Clock } from "#base/clock.ts";
+import { atMost } from "#base/waiting.ts";
 import type { ReportedHealth } from "#model/network/service-members.ts";
-import type { MemberUses, NetworkFlow, NetworkPlane, NodePlanes, PathReport } from "#network/network-plane.ts";
+import type {
+  MemberUses,
+  NetworkFlow,
+  NetworkPlane,
+  NodePlanes,
+  PathReport,
+  PortReport,
+} from "#network/network-plane.ts";
 import type { PeerConnections } from "./peer-connections.ts";
 
 /** A probe that gets no answer takes a few seconds. */
 const timeoutMs = 8_000;
 
+const LISTENERS_TIMEOUT_MS = 4_000;
+
+interface LocalNode {
+  readonly nodeId: string;
+  readonly clock: Clock;
+  readonly localPlane: Pick<NetworkPlane, "inspect" | "probePath" | "probePort">;
+  readonly guests: { listListeners(vmId: string, signal: AbortSignal): Promise<PortReport["listeners"]> };
+}
+
+/** Tests the port of a guest on this node. Only the guest knows why it accepts no connection, and not every guest answers. */
+export async function probeLocalPort(
+  { localPlane, guests, clock }: LocalNode,
+  vmId: string,
+  port: number,
+  signal: AbortSignal,
+): Promise<PortReport> {
+  const state = await localPlane.probePort(vmId, port, signal);
+  if (state === "listening") return { state };
+  const asking = guests.listListeners(vmId, signal).catch(() => undefined);
+  return { state, listeners: await atMost(clock, LISTENERS_TIMEOUT_MS, asking) };
+}
+
 export function createClusterNetworks(
-  ownId: string,
-  local: Pick<NetworkPlane, "inspect" | "probePath" | "probePort">,
+  node: LocalNode,
   clientOf: (nodeId: string) => Client<typeof NodeNetworkService>,
 ): NodePlanes {
+  const { nodeId: ownId, localPlane: local } = node;
   return {
     async inspect(nodeId, networkId, signal) {
       if (nodeId === ownId) return local.inspect(networkId);
@@ -30,9 +61,10 @@ export function createClusterNetworks(
       return pathFromMessage(await clientOf(nodeId).probePath(request, { signal, timeoutMs }));
     },
     async probePort(nodeId, vmId, port, signal) {
-      if (nodeId === ownId) return local.probePort(vmId, port, signal);
-      const { state } = await clientOf(nodeId).probePort({ vmId, port }, { signal, timeoutMs });
-      return state === "listening" || state === "refused" ? state : "silent";
+      if (nodeId === ownId) return probeLocalPort(node, vmId, port, signal);
+      const call = { signal, timeoutMs: timeoutMs + LISTENERS_TIMEOUT_MS };
+      const { state, listeners } = await clientOf(nodeId).probePort({ vmId, port }, call);
+      return { state: state === "listening" || state === "refused" ? state : "silent", listeners: listeners?.items };
     },
   };
 }

@@ -79,6 +79,39 @@ const promises: Readonly<Record<string, (node: TestNode) => Promise<void>>> = {
     assert.match(await vm.output(), /worker has finished/);
   },
 
+  async "has lacked memory only if it ends right after the kill of its child"(node) {
+    const scripts = { late: `${HOG}; sleep 5; exit 137`, "at-once": `${HOG}; exit $?` };
+    for (const [name, script] of Object.entries(scripts)) {
+      const vm = await ContainerVm.create(node, name, ["--restart", "never"], script);
+      const exit = await waitFor(`the end of ${name}`, async () => (await vm.status()).lastExit);
+      assert.partialDeepStrictEqual(exit, {
+        cause: name === "late" ? "program_failed" : "out_of_memory",
+        exitCode: 137,
+      });
+    }
+  },
+
+  async "gets secrets under any name, and Blixard sees its listeners and the inodes of its volume"(node) {
+    await node.json(["secret", "create", "password", "--generate"]);
+    await node.json(["volume", "create", "small", "--size", "64MiB"]);
+    const names = ["db.password", "Mail:Pass-wört"];
+    const settings = [
+      ...names.flatMap((name) => ["--secret", `${name}=password`]),
+      ...["--env", "db.url=x://${secret:password}", "--volume", "small:/data", "--publish", "0:8080", "--user", "root"],
+    ];
+    const script = `httpd -p 127.0.0.1:8080; cd /data; seq 9000 | xargs touch 2>/dev/null; echo filled; ${IDLE}`;
+    const vm = await ContainerVm.create(node, "files", settings, `trap exit QUIT TERM; ${script}`);
+    await vm.awaitOutput(/^filled$/m);
+    const pattern = `^(${names.join("|")})=.{40}$|^db.url=x://.{40}$`;
+    assert.equal(await vm.shell(`tr '\\0' '\\n' </proc/1/environ | grep -cE '${pattern}'`), "3\n");
+
+    const port = (await vm.status()).publishedPorts?.[0]?.hostPort;
+    assert.match((await node.cli(["explain", "connection", "outside", `files:${port}`])).stdout, /only on localhost/);
+    const warning = /Volume small at \/data is full: all its 8,192 inodes are used.*--size 256MiB/;
+    await waitFor("the warning", async () => warning.test((await node.cli(["volume", "get", "small"])).stdout));
+    await vm.stop();
+  },
+
   async "loses no line of heavy output, not even the last ones"(node) {
     const lineCount = 60_000;
     const line = "x".repeat(99);

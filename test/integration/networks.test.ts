@@ -355,7 +355,7 @@ ok       port     a program in db accepts connections at port 5432
     let state: "blocked" | "good" = "blocked";
     const { fail } = await prepareShop(context, {
       probePath: async (_from, _networkId, nodeId) => ({ nodeId, state, message: "Open UDP port 7002." }),
-      probePort: async () => "refused",
+      probePort: async () => ({ state: "refused" }),
     });
     assert.match(
       await fail("explain connection web-1 db:5432"),
@@ -366,6 +366,31 @@ ok       port     a program in db accepts connections at port 5432
       await fail("explain connection web-1 db:5432"),
       /^web-1 cannot reach db:5432: nothing in db listens at port 5432/,
     );
+  });
+
+  test("names a program that listens only at localhost, or at another port", async (context) => {
+    let listeners = [{ port: 5432, isLocal: true }];
+    const { succeed, fail, run, api } = await prepareShop(context, {
+      probePort: async () => ({ state: "refused", listeners }),
+    });
+    await succeed("service create data --network shop --select app=db --port 80:5432 --check tcp --publish 8080");
+    await succeed("route create data --host data.test --service data");
+    const serviceId = api.cache.snapshot().object(serviceKind, "default", "data")?.metadata.id ?? "";
+    await run("db", "node-2", {
+      checks: [{ serviceId, serviceName: "data", isPassing: false, message: "connection refused", timeMs: 0 }],
+    });
+    await succeed("vm create alone --image demo --publish 9090:5432");
+    await run("alone", "node-1");
+    const ways = ["http://data.test --resolve 10.0.0.1", "web-1 data:80", "outside data:8080", "web-1 db:5432"];
+    for (const way of [...ways, "outside alone:9090"]) {
+      assert.match(
+        await fail(`explain connection ${way}`),
+        /^.* cannot reach .*listens at port 5432 only on localhost[^]*Let the program listen at 0\.0\.0\.0/,
+      );
+    }
+    listeners = [{ port: 3000, isLocal: false }];
+    for (const way of ways)
+      assert.match(await fail(`explain connection ${way}`), /db listens at port 5432; the guest listens at port 3000/);
   });
 
   test("does not call a connection possible if a node could not test it", async (context) => {

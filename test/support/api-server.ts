@@ -138,6 +138,7 @@ export const noGuests: Guests = {
   runCommand: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
   findCommand: () => undefined,
   connectPort: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
+  listListeners: async () => undefined,
   measureDisks: async () => [],
   files() {
     throw new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node");

@@ -11,6 +11,7 @@ import { waitFor } from "./wait-for.ts";
 interface VmStatus {
   readonly state: string;
   readonly warnings?: readonly string[];
+  readonly publishedPorts?: readonly { readonly hostPort: number }[];
   readonly lastExit?: { readonly cause: string; readonly exitCode?: number; readonly signal?: string };
 }
 

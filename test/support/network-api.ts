@@ -27,7 +27,7 @@ export const quietNode: NetworkReport = {
 const workingPlanes: NodePlanes = {
   inspect: async () => quietNode,
   probePath: async (_from, _networkId, nodeId) => ({ nodeId, state: "good", message: "" }),
-  probePort: async () => "listening",
+  probePort: async () => ({ state: "listening" }),
 };
 
 export function commandsAt({ addresses }: ApiFixture) {

@@ -38,6 +38,7 @@ export function createGuests(vmTelemetry: VmTelemetry, requireVm: (vmId: string)
     findCommand: (vmId, id) => running.get(`${vmId}/${id}`),
     files: (vmId, user, program) => requireVm(vmId).guest.files(user, program),
     connectPort: async (vmId, port, signal) => requireVm(vmId).guest.connectPort(port, signal),
+    listListeners: async (vmId, signal) => requireVm(vmId).guest.listListeners(signal),
     measureDisks: async (vmId, signal) => measureDisks(requireVm(vmId), signal),
   };
 }

@@ -10,6 +10,7 @@ import { explainConnection, explainRequest } from "#control/network/explain-conn
 import { inspectNetwork } from "#control/network/inspect-network.ts";
 import { parseHosts } from "#kinds/declared/certificate/certificate.ts";
 import { networkKind } from "#kinds/declared/network/network.ts";
+import { probeLocalPort } from "#peer/cluster-networks.ts";
 import { findObject } from "#kinds/plan-object.ts";
 import { addressToNumber } from "#model/address-range.ts";
 import { describe, invalid } from "#model/names.ts";
@@ -87,10 +88,8 @@ function parsePort(port: number): number {
 
 const healthToMessage = mapModel<ReportedHealth>().oneWayTo(MemberHealthSchema);
 
-export function createNodeNetworkHandler({
-  localPlane,
-  readMemberHealth,
-}: NodePorts): ServiceImpl<typeof NodeNetworkService> {
+export function createNodeNetworkHandler(ports: NodePorts): ServiceImpl<typeof NodeNetworkService> {
+  const { localPlane, readMemberHealth } = ports;
   return {
     async readNetwork({ networkId }) {
       const report = await localPlane.inspect(networkId);
@@ -103,8 +102,9 @@ export function createNodeNetworkHandler({
     listAddressDrains: async () => ({ drains: [...(await localPlane.readAddressDrains())] }),
     readMemberUses: ({ vmId }, { values }) => localPlane.usesOf(vmId, callingNode(values)),
     readMemberHealth: ({ vmIds }) => ({ members: readMemberHealth(vmIds).map(healthToMessage) }),
-    probePort: async ({ vmId, port }, { signal }) => ({
-      state: await localPlane.probePort(vmId, parsePort(port), signal),
-    }),
+    async probePort({ vmId, port }, { signal }) {
+      const { state, listeners } = await probeLocalPort(ports, vmId, parsePort(port), signal);
+      return { state, ...(listeners && { listeners: { items: [...listeners] } }) };
+    },
   };
 }

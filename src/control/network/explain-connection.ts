@@ -4,8 +4,9 @@
  *   the network on both nodes ─► the path between them ─► the port of the guest
  */
 import { causeChain } from "#base/errors.ts";
+import { listenersText, listensOnlyLocally } from "#model/network/listeners.ts";
 import { OUTSIDE } from "#model/network/network-texts.ts";
-import type { NodePlanes } from "#network/network-plane.ts";
+import type { NodePlanes, PortReport } from "#network/network-plane.ts";
 import { inspectNetwork, type NetworkOnNode } from "./inspect-network.ts";
 import { planRequest, type RequestEntrance, type WantedRequest } from "./plan-request.ts";
 import {
@@ -38,7 +39,7 @@ export async function explainConnection(
   wanted: WantedConnection,
   signal: AbortSignal,
 ): Promise<ExplainedConnection> {
-  const way = planWay(view, wanted);
+  const way = await withAnswersOfGuests(planes, wanted, planWay(view, wanted), signal);
   const target = wanted.protocol === "icmp" ? wanted.host : `${wanted.host}:${portText(wanted)}`;
   return conclude(wanted, target, [...way.steps, ...(await testTargets(planes, wanted, way, signal))]);
 }
@@ -51,7 +52,8 @@ export async function explainRequest(
   nowMs: number,
   signal: AbortSignal,
 ): Promise<ExplainedConnection> {
-  const { entrance, ...way } = planRequest(view, wanted, nowMs);
+  const { entrance, ...planned } = planRequest(view, wanted, nowMs);
+  const way = await withAnswersOfGuests(planes, wanted, planned, signal);
   if (entrance === undefined)
     return conclude(wanted, wanted.url, [...way.steps, ...(await testTargets(planes, wanted, way, signal))]);
   const [{ nodes }, tested] = await Promise.all([
@@ -61,6 +63,52 @@ export async function explainRequest(
   const proxies = judgeProxies(view, entrance, nodes);
   const rest = tested.filter(({ message }) => !proxies.some((step) => step.message === message));
   return conclude(wanted, wanted.url, [...way.steps, ...proxies, ...(proxies.some(isBlocked) ? [] : rest)]);
+}
+
+/** A failing check only says "connection refused". The usual causes are a program at 127.0.0.1, or at another port. */
+async function withAnswersOfGuests(
+  planes: NodePlanes,
+  wanted: WantedConnection,
+  way: Way,
+  signal: AbortSignal,
+): Promise<Way> {
+  const last = way.steps.at(-1);
+  if (last?.suspects === undefined || wanted.protocol !== "tcp") return way;
+  const causes = await Promise.all(
+    last.suspects.map(async ({ vm, port }) => {
+      const probing = planes.probePort(vm.placement?.nodeId ?? "", vm.intent.id, port, signal);
+      // The step is true without the guest's answer, too.
+      const report = await probing.catch(() => undefined);
+      return report && judgeListeners({ vm, port }, report);
+    }),
+  );
+  signal.throwIfAborted();
+  const cause = causes.find((each) => each !== undefined);
+  if (cause === undefined) return way;
+  const step = isBlocked(last) ? { ...last, message: `${last.message}: ${cause.message}`, hint: cause.hint } : cause;
+  return { ...way, steps: way.steps.with(-1, step) };
+}
+
+/** Undefined: the guest has not answered, or it listens as it should. */
+function judgeListeners(
+  { vm, port }: Pick<Target, "vm" | "port">,
+  { state, listeners }: PortReport,
+): (Step & { readonly hint: string }) | undefined {
+  const { name, project } = vm.intent;
+  if (listeners === undefined) return undefined;
+  const obstacle = (message: string, hint: string) => ({ ...blocked("port", message, hint), hint });
+  if (listensOnlyLocally(listeners, port)) {
+    return obstacle(
+      `the program in ${name} listens at port ${port} only on localhost (127.0.0.1), which nothing outside the guest reaches`,
+      "Let the program listen at 0.0.0.0.",
+    );
+  }
+  // A guest may also pass a port on without a socket, as to a container of its own.
+  if (state !== "refused" || listeners.some((listener) => listener.port === port)) return undefined;
+  return obstacle(
+    `nothing in ${name} listens at port ${port}; the guest listens at ${listenersText(listeners)}`,
+    `Use the port of the program. ${command(project, `vm logs ${name}`)} may show whether it runs.`,
+  );
 }
 
 function judgeProxies(
@@ -187,7 +235,10 @@ async function testPort(
     const message = `only ${name} itself knows whether a program reads UDP port ${port}`;
     return [{ stage: "port", result: "unknown", message }];
   }
-  switch (await planes.probePort(vm.placement?.nodeId ?? "", id, port, signal)) {
+  const report = await planes.probePort(vm.placement?.nodeId ?? "", id, port, signal);
+  const cause = judgeListeners(target, report);
+  if (cause !== undefined) return [cause];
+  switch (report.state) {
     case "listening":
       return [passed("port", `a program in ${name} accepts connections at port ${port}`)];
     case "refused": {

@@ -55,6 +55,8 @@ export interface Step {
   readonly summary?: string;
   readonly hint?: string;
   readonly change?: Change | undefined;
+  /** The store does not say why these ports take no connection, or whether they do. Their guests may know. */
+  readonly suspects?: readonly Pick<Target, "vm" | "port">[];
 }
 
 export interface Way {
@@ -218,7 +220,7 @@ export function wayToPublishedPort(view: View, wanted: WantedConnection, vm: Vm,
   if (!isUp(vm)) return end(step, notUp("target", vm));
   if (network === undefined) {
     const message = `only ${name} itself knows whether a program listens at its port ${port.guestPort}`;
-    return end(step, { stage: "port", result: "unknown", message });
+    return end(step, { stage: "port", result: "unknown", message, suspects: [{ vm, port: port.guestPort }] });
   }
   const connection = { ...wanted, source: OUTSIDE, port: port.guestPort } as const;
   return { steps: [step], targets: [targetOf(rulesOf(view, network), network, connection, vm)] };
@@ -276,12 +278,12 @@ function wayToGroup(view: View, network: ObjectOf<Network>, wanted: WantedConnec
   const step = passed("name", `${wanted.host} is group ${name}, at ${group.assigned?.address}`);
   if (wanted.protocol === "icmp")
     return end(step, passed("service", "the node answers a ping of a group, even if no member takes connections"));
-  const serving = view
-    .vmsOwnedBy(id)
-    .filter((vm) => vm.intent.networkAddress?.networkId === network.metadata.id && servesGroup(healthOf(vm)));
+  const all = view.vmsOwnedBy(id).filter((vm) => vm.intent.networkAddress?.networkId === network.metadata.id);
+  const serving = all.filter((vm) => servesGroup(healthOf(vm)));
   if (serving.length === 0) {
     const hint = `${command(wanted.project, `group get ${name}`)} shows all of its members.`;
-    return end(step, blocked("service", `no member of group ${name} takes connections`, hint));
+    const suspects = suspectsAmong(all, [wanted.port]);
+    return end(step, { ...blocked("service", `no member of group ${name} takes connections`, hint), suspects });
   }
   const members = passed("service", `group ${name} sends it to ${listed(serving.map(({ intent }) => intent.name))}`);
   const rules = rulesOf(view, network);
@@ -297,8 +299,8 @@ export function wayToMembers(
 ): Way {
   const service = serviceOf(object);
   const { name } = service;
-  const stop = (message: string, hint: string): Way =>
-    end({ ...blocked("service", message, hint), change: object.metadata.updated });
+  const stop = (message: string, hint: string, suspects: Step["suspects"] = []): Way =>
+    end({ ...blocked("service", message, hint), change: object.metadata.updated, suspects });
   const selected = vmsIn(view, network)
     .filter(({ intent }) => selects(service.selector, intent.spec.labels))
     .toArray();
@@ -312,7 +314,8 @@ export function wayToMembers(
   const problems = listed(idle.map((vm) => `${vm.intent.name}: ${whyNotServing(service, vm)}`));
   if (serving.length === 0) {
     const hint = `${command(wanted.project, `service get ${name}`)} shows all of its VMs.`;
-    return stop(`no VM of service ${name} takes connections (${problems})`, hint);
+    const suspects = suspectsAmong(idle, [service.check?.port ?? wanted.port, wanted.port]);
+    return stop(`no VM of service ${name} takes connections (${problems})`, hint, suspects);
   }
   const names = listed(serving.map(({ intent }) => intent.name));
   const members = passed(
@@ -322,6 +325,11 @@ export function wayToMembers(
   const rules = rulesOf(view, network);
   const targets = serving.map((vm) => targetOf(rules, network, wanted, vm));
   return { steps: [members], targets };
+}
+
+function suspectsAmong(vms: readonly Vm[], ports: readonly number[]): NonNullable<Step["suspects"]> {
+  const asked = vms.filter(isUp).slice(0, MAXIMUM_NAMED);
+  return asked.flatMap((vm) => Array.from(new Set(ports), (port) => ({ vm, port })));
 }
 
 function rulesOf(view: View, { metadata }: ObjectOf<Network>) {

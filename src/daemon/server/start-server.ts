@@ -380,7 +380,7 @@ function createNodeCalls({ link, view }: Pick<ServerParts, "link" | "view">, loc
   return {
     nodeLinks: () => mesh.links,
     nodeClient,
-    planes: createClusterNetworks(nodeId, local.localPlane, (id) => nodeClient(NodeNetworkService, id)),
+    planes: createClusterNetworks(local, (id) => nodeClient(NodeNetworkService, id)),
     machinesOf(vmId) {
       const placedOn = view().placements.get(vmId)?.value.nodeId;
       if (placedOn === undefined) throw vmHasNoNode(view().intents.get(vmId)?.value.name ?? vmId);

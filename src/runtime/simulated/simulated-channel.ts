@@ -87,6 +87,7 @@ export function createSimulatedChannel(
       return program;
     },
     connectPort: async (_port, signal) => addAbortSignal(AbortSignal.any([signal, lifetime]), new PassThrough()),
+    listListeners: async () => undefined,
     measureDisks: async () => measureDisks(),
     figures: async () => ({
       load: [0, 0, 0],

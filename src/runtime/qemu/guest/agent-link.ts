@@ -32,7 +32,7 @@ import { parseDiskUse, parseFigures, parseReady, parseStatus } from "../channel/
 import { sendSecrets } from "../channel/guest-secrets.ts";
 import { connectSsh } from "../channel/guest-ssh.ts";
 import type { InstanceMachine, InstanceNote } from "../plan/instance-note.ts";
-import { followFailingCheck } from "./failing-check.ts";
+import { followFailingCheck, listListeners } from "./failing-check.ts";
 import { GuestAgent } from "./guest-agent.ts";
 import { createGuestClock, type GuestClock } from "./guest-clock.ts";
 import { describeContinuation, renewalRequest } from "./guest-identity.ts";
@@ -204,6 +204,8 @@ export class AgentLink implements GuestChannel {
   readonly probe: GuestChannel["probe"] = (probe, signal) => probePort(this.#open, probe, this.#options.clock, signal);
 
   readonly connectPort: GuestChannel["connectPort"] = (port, signal) => connectPort(this.#open, port, signal);
+
+  readonly listListeners: GuestChannel["listListeners"] = (signal) => listListeners(this.#open, signal);
 
   acceptTelemetry(listener: (connection: Duplex) => void): void {
     const isFirst = this.#listener === undefined;

@@ -2,10 +2,10 @@
 import type { Clock } from "#base/clock.ts";
 import { backoffMs, pause, succeeds } from "#base/waiting.ts";
 import { lastLineOf } from "#model/liveness/check-output.ts";
-import { listFirst } from "#model/names.ts";
+import { type Listener, listenersText, listensOnlyLocally } from "#model/network/listeners.ts";
 import type { SecretMask } from "#model/secret/secret-mask.ts";
 import type { AgentSession } from "../channel/agent-port.ts";
-import { readStart, requireSuccess } from "../channel/guest-commands.ts";
+import { type OpenStream, readStart, requireSuccess } from "../channel/guest-commands.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 
 interface FailingCheckOptions {
@@ -17,8 +17,8 @@ interface FailingCheckOptions {
 
 /** Most guests are ready before the first question. Each new answer is written to the store. */
 const QUESTIONS = { initialMs: 3000, maximumMs: 30_000 };
+const QUESTION = { kind: "request", words: ["hook", "describe-check"] } as const;
 const MAXIMUM_ANSWER_BYTES = 16 * 1024;
-const MAXIMUM_NAMED_PORTS = 5;
 /** The agent itself listens there. */
 const OTLP_PORTS: ReadonlySet<number> = new Set([4317, 4318]);
 
@@ -30,15 +30,25 @@ export async function followFailingCheck(session: AgentSession, mask: SecretMask
   for (let attempt = 0; ; attempt++) {
     const delayMs = backoffMs(attempt, QUESTIONS);
     if (!(await pause(clock, delayMs, session.signal)) || readiness.isReady) return;
-    const stream = session.open({ kind: "request", words: ["hook", "describe-check"] });
-    const [answer, hasAnswered] = await Promise.all([
-      readStart(stream.output, MAXIMUM_ANSWER_BYTES).catch(() => ""),
-      succeeds(requireSuccess(stream, "the hook")),
-    ]);
-    if (!hasAnswered) return;
+    const answer = await readAnswer(session.open(QUESTION));
+    if (answer === undefined) return;
     const message = describeFailingCheck(mask.applyToText(answer), note);
     if (message !== undefined) onCheckFailure(message);
   }
+}
+
+/** Undefined: the guest lacks the hook. @throws errors of `open` */
+export async function listListeners(open: OpenStream, signal: AbortSignal): Promise<readonly Listener[] | undefined> {
+  const answer = await readAnswer(await open(QUESTION, signal));
+  return answer === undefined ? undefined : listenersIn(answer);
+}
+
+async function readAnswer(stream: ReturnType<AgentSession["open"]>): Promise<string | undefined> {
+  const [answer, hasAnswered] = await Promise.all([
+    readStart(stream.output, MAXIMUM_ANSWER_BYTES).catch(() => ""),
+    succeeds(requireSuccess(stream, "the hook")),
+  ]);
+  return hasAnswered ? answer : undefined;
 }
 
 /**
@@ -49,13 +59,11 @@ export function describeFailingCheck(
   answer: string,
   { readyPort, machine }: Pick<InstanceNote, "readyPort"> & { readonly machine: { readonly plan: CheckPlan } },
 ): string | undefined {
-  const [first = "", ...sockets] = answer.split("\n");
-  const listeners = sockets.flatMap((line) => parseListener(line) ?? []).filter(({ port }) => !OTLP_PORTS.has(port));
-  const places = [...new Set(listeners.map(({ port, isLocal }) => `${isLocal ? "localhost:" : "port "}${port}`))];
-  const listening = `the guest listens at ${places.length === 0 ? "no TCP port" : listFirst(places, MAXIMUM_NAMED_PORTS)}`;
+  const [first = ""] = answer.split("\n", 1);
+  const listeners = listenersIn(answer);
+  const listening = `the guest listens at ${listenersText(listeners)}`;
   if (readyPort !== undefined) {
-    const own = listeners.filter(({ port }) => port === readyPort);
-    const isHidden = own.length > 0 && own.every(({ isLocal }) => isLocal);
+    const isHidden = listensOnlyLocally(listeners, readyPort);
     const why = isHidden ? "its program listens only at localhost, and must listen at 0.0.0.0" : listening;
     return `the ready port ${readyPort} accepts no connections; ${why}`;
   }
@@ -68,8 +76,16 @@ export function describeFailingCheck(
 
 type CheckPlan = Pick<InstanceNote["machine"]["plan"], "hasHealthCheck">;
 
+function listenersIn(answer: string): readonly Listener[] {
+  const listeners = answer
+    .split("\n")
+    .slice(1)
+    .flatMap((line) => parseListener(line) ?? []);
+  return listeners.filter(({ port }) => !OTLP_PORTS.has(port));
+}
+
 /** The kernel writes each 32 bits of an address with the lowest byte first. Source: proc_net_tcp in its documentation. */
-function parseListener(line: string): { readonly port: number; readonly isLocal: boolean } | undefined {
+function parseListener(line: string): Listener | undefined {
   const [, address, port = ""] = /^\s*\d+: ([0-9A-F]{8}|[0-9A-F]{32}):([0-9A-F]{4}) /.exec(line) ?? [];
   if (address === undefined) return undefined;
   return { port: Number.parseInt(port, 16), isLocal: /^(?:(?:0{16}FFFF0000)?.{6}7F|0{24}01000000)$/.test(address) };
