@@ -134,8 +134,7 @@ export function openHistoryFiles(folder: HistoryFolder, limits: HistoryLimits, c
     return report;
   }
 
-  const spansOf = (batches: readonly SpanBatch[]): Entry[] =>
-    batches.flatMap((batch) => [...entriesOf(batch, () => addCount(news.lostSpans, "too_large", 1))]);
+  const spansOf = (batches: readonly SpanBatch[]): Entry[] => batches.flatMap((batch) => [...entriesOf(batch)]);
 
   function searching<T>(work: (search: Search) => T): T {
     return repairing(() => {

@@ -11,6 +11,8 @@ import { readSpans } from "#test/support/memory-history.ts";
 import { buildSpan } from "#test/support/spans.ts";
 import { DayFile } from "./traces/day-file.ts";
 import { answerLimits } from "./traces/read-trace.ts";
+import { CUT_MARK } from "#model/telemetry/recorded-span.ts";
+import { ingestLimits } from "#telemetry/recorder/ingest.ts";
 import { encodeRequests } from "./write-queue.ts";
 
 const TRACE = "a".repeat(32);
@@ -117,6 +119,37 @@ describe("a trace", () => {
       /^Tracebackx{4087}\n…\nx{4081}KeyError: price$/,
     );
     assert.equal((await bench.list())[0]?.name, shown);
+  });
+
+  test("keeps a span of any size with its status and its exception, and marks the values that it has cut", async (context) => {
+    const bench = openHistoryBench(context);
+    const { attributes: count, valueLength } = ingestLimits;
+    const huge = "ä".repeat(150_000);
+    const many = (length: number, value: string) =>
+      Object.fromEntries(Array.from({ length }, (_, index) => [`key.${index}`, value]));
+    const spans = {
+      "at the limit": many(count, "x".repeat(valueLength)),
+      "beyond it": many(count + 1, "x".repeat(valueLength + 1)),
+      "a huge value": { "key.0": huge, after: "short" },
+      "a huge list": { "key.0": Array.from({ length: 30_000 }, () => "0123456789") },
+      "many values": many(300, "x".repeat(3_000)),
+    };
+    const events = [
+      { name: "exception", timeUnixNano: 1n, attributes: { "exception.stacktrace": `Traceback${huge}KeyError` } },
+    ];
+    for (const [name, attributes] of Object.entries(spans)) {
+      const [traceId, status] = [newTraceId(), { code: "error", message: "it failed" }] as const;
+      const isSmall = name === "at the limit" || name === "beyond it";
+      const sent = buildSpan({ traceId, name, attributes, status, events: isSmall ? [] : events });
+      for (const request of encodeRequests([sent]).requests) bench.history.spans.keepOfVm({ vm: web, request });
+      const [span = assert.fail(name)] = await readSpans(bench.history, traceId);
+      assert.deepEqual([span.spanId, span.name, span.status], [sent.spanId, name, status]);
+      const value = String(span.attributes["key.0"]);
+      assert.deepEqual([value.length, value.endsWith(CUT_MARK)], [valueLength, name !== "at the limit"], name);
+      assert.equal(span.attributes["after"], name === "a huge value" ? "short" : undefined);
+      if (isSmall) assert.equal(Object.keys(span.attributes).filter((key) => key.startsWith("key.")).length, count);
+      else assert.match(String(span.events[0]?.attributes["exception.stacktrace"]), /^Tracebackä+.?\n…\n.?ä+KeyError$/);
+    }
   });
 
   test("fits into an answer, in which a VM that floods it leaves room for the others", async (context) => {

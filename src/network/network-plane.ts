@@ -17,7 +17,6 @@ import type {
   TunnelEndpoint,
 } from "#model/network/network.ts";
 import type { RecentRequests, ServiceTraffic } from "#model/network/traffic.ts";
-import type { ServiceTraffic } from "#model/network/traffic.ts";
 import type { Listener } from "#model/network/listeners.ts";
 import type { GuestInterfaces } from "./guest-interface.ts";
 

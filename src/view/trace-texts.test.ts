@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { create } from "@bufbuild/protobuf";
 import { SpanSchema } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { CUT_MARK } from "#model/telemetry/recorded-span.ts";
 import { toWaterfallSpans } from "./trace-texts.ts";
 
 const links = [{ relation: "origin", traceId: "a1" }];
@@ -20,6 +21,12 @@ test("the trace of a move says which node did what, and names the VM's origin on
 const text = (value: string) => ({ value: { case: "stringValue", value } }) as const;
 const ofVm = (vm: string, spanId: string, parentSpanId = "") =>
   create(SpanSchema, { name: "step", spanId, parentSpanId, attributes: { "blixard.vm.name": text(vm) } });
+
+test("a span says which of its values were cut, also if they are not shown", () => {
+  const span = create(SpanSchema, { attributes: { body: text(`long${CUT_MARK}`), method: text("GET") } });
+  assert.deepEqual(toWaterfallSpans([span], false)[0]?.notes, ["too long, and cut: body"]);
+  assert.deepEqual(toWaterfallSpans([span], true)[0]?.notes, ["body = long… (cut)", "method = GET"]);
+});
 
 test("a trace with several VMs names the VM of each branch", () => {
   const spans = [ofVm("old", "1"), ofVm("old", "2", "1"), ofVm("new", "3")];

@@ -1,6 +1,7 @@
 /** A trace as people read it, in the terminal and in the browser. */
 import type { AttributeValue, GetTraceResponse, Span, SpanEvent } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { nameOfRequest } from "#model/telemetry/request-name.ts";
+import { CUT_MARK } from "#model/telemetry/recorded-span.ts";
 import { waitReasons } from "#model/telemetry/vm-wait.ts";
 import { countText } from "./counts.ts";
 import type { Timed, WaterfallSpan } from "./span-tree.ts";
@@ -49,10 +50,15 @@ function toWaterfallSpan(span: Span, withAttributes: boolean): WaterfallSpan {
     ...(interruption === undefined ? [] : [attributeText(interruption)]),
     ...links,
     ...replacedBoot(span),
-    ...(withAttributes ? attributeLines(span) : []),
+    ...(withAttributes ? attributeLines(span) : cutValues(span)),
     ...span.events.flatMap((event) => eventLines(event, withAttributes)),
   ];
   return { ...span, statusMessage: span.statusMessage || failureOf(span), notes };
+}
+
+function cutValues(span: Span): readonly string[] {
+  const names = Object.keys(span.attributes).filter((name) => textOf(span, name).endsWith(CUT_MARK));
+  return names.length === 0 ? [] : [`too long, and cut: ${names.toSorted().join(", ")}`];
 }
 
 /** An exception usually has the cause of a failure, so it is always shown. */

@@ -11,6 +11,7 @@ import { hasFailed, isCheckAmong, readServedRequest } from "#telemetry/guest/gro
 import { resourceOf } from "#telemetry/guest/read-spans.ts";
 import { WireReader } from "#telemetry/otlp/encode/wire-reader.ts";
 import { EDGE_SERVICE_NAME, type SpansOfVm, type TracePart } from "#telemetry/span-keeper.ts";
+import { shortenSpan } from "./shorten-span.ts";
 import { MAXIMUM_CAUSES, readSpanFacts, readTexts, type SpanFacts, spanFields } from "./span-facts.ts";
 
 /** These spans have arrived together. */
@@ -53,7 +54,7 @@ export interface Entry {
 }
 
 const MAXIMUM_TEXTS = 64;
-/** Reading one span must not block the node. */
+/** A larger span is shortened, because reading one span must not block the node. */
 const MAXIMUM_SPAN_BYTES = 256 * 1024;
 /** A wrong time of a guest must not put its trace before the year 1970, or beyond exact numbers. */
 const EARLIEST_MS = 0;
@@ -66,8 +67,8 @@ const subjectKeys = new Set([
 ] as const);
 const edgeKeys = new Set(["blixard.route.name", "blixard.edge.request.result", "client.address", "url.path"] as const);
 
-/** Yields an entry for each span. @param onTooLarge is called for each span that is left out */
-export function* entriesOf(batch: SpanBatch, onTooLarge: () => void): Generator<Entry> {
+/** Yields an entry for each span. */
+export function* entriesOf(batch: SpanBatch): Generator<Entry> {
   const { bytes } = batch.request;
   const { holder, vm, isExported, copiedFrom } = batch;
   for (const groups = new WireReader(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)); groups.find(1);) {
@@ -75,11 +76,8 @@ export function* entriesOf(batch: SpanBatch, onTooLarge: () => void): Generator<
     const isGuest = vm !== undefined && "blixard.vm.id" in attributes;
     const origin: SpanOrigin = { vm, isExported, copiedFrom, service: attributes["service.name"], isGuest };
     for (const scopes = groups.message(); scopes.find(2);) {
-      for (const span = scopes.message(); span.find(2);) {
-        if (span.end - span.start > MAXIMUM_SPAN_BYTES) {
-          onTooLarge();
-          continue;
-        }
+      for (const sent = scopes.message(); sent.find(2);) {
+        const span = sent.end - sent.start > MAXIMUM_SPAN_BYTES ? shortenSpan(sent) : sent;
         const facts = readSpanFacts(span);
         const stored = { origin, bytes: span.bytes.subarray(span.start + facts.traceIdBytes, span.end) };
         yield { holder, head: headOf(span, facts, origin, batch), spans: [stored] };

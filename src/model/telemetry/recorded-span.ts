@@ -68,3 +68,6 @@ export interface RecordedSpan {
   readonly resource: SpanResource;
   readonly scope: SpanScope;
 }
+
+/** A value that was too long ends with this. */
+export const CUT_MARK = "… (cut)";

@@ -2,13 +2,14 @@
  * Spans from other processes are untrusted: spans with invalid IDs or times are dropped, long names and values are
  * truncated, and the service name is set by us, so that nobody can impersonate a node.
  */
-import type {
-  RecordedSpan,
-  RecordedSpanEvent,
-  RecordedSpanLink,
-  SpanAttributes,
-  SpanAttributeValue,
-  SpanResource,
+import {
+  CUT_MARK,
+  type RecordedSpan,
+  type RecordedSpanEvent,
+  type RecordedSpanLink,
+  type SpanAttributes,
+  type SpanAttributeValue,
+  type SpanResource,
 } from "#model/telemetry/recorded-span.ts";
 
 export interface IngestSource {
@@ -90,7 +91,9 @@ export function trimSpan(span: RecordedSpan, resource: SpanResource): RecordedSp
     endUnixNano: span.endUnixNano,
     status: {
       code: span.status.code,
-      ...(span.status.message === undefined ? {} : { message: cut(span.status.message, ingestLimits.valueLength) }),
+      ...(span.status.message === undefined
+        ? {}
+        : { message: cut(span.status.message, ingestLimits.valueLength, CUT_MARK) }),
     },
     attributes: trimAttributes(span.attributes),
     links: span.links.filter(isLink).slice(0, ingestLimits.links).map(trimLink),
@@ -125,15 +128,15 @@ function trimAttributes(attributes: SpanAttributes): SpanAttributes {
 }
 
 function trimValue(value: SpanAttributeValue): SpanAttributeValue {
-  if (typeof value === "string") return cut(value, ingestLimits.valueLength);
+  if (typeof value === "string") return cut(value, ingestLimits.valueLength, CUT_MARK);
   if (typeof value !== "object") return value;
   const elements = value.slice(0, ingestLimits.arrayElements);
   return elements.every((element) => typeof element === "string")
-    ? elements.map((element) => cut(element, ingestLimits.valueLength))
+    ? elements.map((element) => cut(element, ingestLimits.valueLength, CUT_MARK))
     : elements;
 }
 
 /** A copy, because a slice would keep the whole text in memory, where nobody counts it. */
-function cut(text: string, length: number): string {
-  return text.length <= length ? text : structuredClone(text.slice(0, length).toWellFormed());
+function cut(text: string, length: number, mark = ""): string {
+  return text.length <= length ? text : structuredClone(text.slice(0, length - mark.length).toWellFormed() + mark);
 }

@@ -8,6 +8,7 @@ import { type DescField, type DescMessage, ScalarType } from "@bufbuild/protobuf
 import { ExportLogsServiceRequestSchema } from "#gen/otlp/opentelemetry/proto/collector/logs/v1/logs_service_pb.ts";
 import { ExportMetricsServiceRequestSchema } from "#gen/otlp/opentelemetry/proto/collector/metrics/v1/metrics_service_pb.ts";
 import { ExportTraceServiceRequestSchema } from "#gen/otlp/opentelemetry/proto/collector/trace/v1/trace_service_pb.ts";
+import { SpanSchema } from "#gen/otlp/opentelemetry/proto/trace/v1/trace_pb.ts";
 import type { OtlpSignal } from "../destination.ts";
 import { wireTypes } from "./wire-reader.ts";
 
@@ -57,6 +58,8 @@ export const requestRules: Readonly<Record<OtlpSignal, MessageRule>> = {
   metrics: ruleOf(ExportMetricsServiceRequestSchema),
   logs: ruleOf(ExportLogsServiceRequestSchema),
 };
+
+export const spanRule = ruleOf(SpanSchema);
 
 function ruleOf(message: DescMessage): MessageRule {
   const existing = known.get(message);
