@@ -38,6 +38,8 @@ export interface Region {
 const MAXIMUM_EXTENSION_BYTES = 2 ** 20;
 /** Links, devices, directories and pipes have no content, whatever their size says. */
 const WITHOUT_CONTENT = "123456";
+const END_BLOCK = Buffer.alloc(TAR_BLOCK_BYTES);
+const [SPACE, DIGIT_ZERO] = [0x20, 0x30];
 
 /** @throws BlixardError IMAGE_INVALID if the archive is damaged or incomplete; what `reader` throws */
 export async function* readTar(reader: ByteReader): AsyncGenerator<TarEntry, void> {
@@ -45,7 +47,7 @@ export async function* readTar(reader: ByteReader): AsyncGenerator<TarEntry, voi
   for (;;) {
     const header = await readBlock(reader);
     // Two blocks of zeros mark the end; some archives have only one, or none.
-    if (header === undefined || header.every((byte) => byte === 0)) {
+    if (header === undefined || header.equals(END_BLOCK)) {
       // Padding follows. The checksum of the whole file is only known at its end.
       while ((await reader.read(MAXIMUM_EXTENSION_BYTES)) !== undefined);
       return;
@@ -79,15 +81,16 @@ export async function* readTar(reader: ByteReader): AsyncGenerator<TarEntry, voi
       regions: sparse.regions,
       content,
     };
-    if (reader.skipTo === undefined) for await (const _rest of content);
-    else reader.skipTo(contentEnd);
+    if (reader.skipTo !== undefined) reader.skipTo(contentEnd);
+    else if (reader.position < contentEnd) for await (const _rest of content);
     await skipPadding(reader, contentBytes);
     extensions = new Map();
   }
 }
 
 async function readBlock(reader: ByteReader): Promise<Buffer | undefined> {
-  const block = Buffer.alloc(TAR_BLOCK_BYTES);
+  // It comes from a pool, and is only returned when all of it was overwritten.
+  const block = Buffer.allocUnsafe(TAR_BLOCK_BYTES);
   const length = await fill(block, reader);
   if (length > 0 && length < TAR_BLOCK_BYTES) throw damagedTar("its end is missing");
   return length === 0 ? undefined : block;
@@ -108,7 +111,7 @@ function readContent(reader: ByteReader, bytes: number): AsyncIterable<Uint8Arra
 }
 
 async function skipPadding(reader: ByteReader, contentBytes: number): Promise<void> {
-  await fill(Buffer.alloc(tarPaddingBytes(contentBytes)), reader);
+  await fill(Buffer.allocUnsafe(tarPaddingBytes(contentBytes)), reader);
 }
 
 async function readExtension(reader: ByteReader, bytes: number): Promise<Buffer> {
@@ -123,7 +126,9 @@ async function readExtension(reader: ByteReader, bytes: number): Promise<Buffer>
 function requireHeader(header: Buffer): void {
   const expected = readNumber(header, 148, 8);
   // The checksum counts itself as spaces.
-  const sum = header.reduce((total, byte, index) => total + (index >= 148 && index < 156 ? 0x20 : byte), 0);
+  let sum = 0;
+  for (let index = 0; index < TAR_BLOCK_BYTES; index++)
+    sum += index >= 148 && index < 156 ? SPACE : (header[index] ?? 0);
   if (sum !== expected) throw damagedTar("one of its headers has a wrong checksum");
 }
 
@@ -133,14 +138,27 @@ function readName(header: Buffer): string {
 }
 
 function readText(header: Buffer, offset: number, length: number): string {
-  return nameOfBytes(Buffer.from(header.toString("latin1", offset, offset + length).replace(/\0.*$/s, ""), "latin1"));
+  let [end, isAscii] = [offset, true];
+  for (; end < offset + length && header[end] !== 0; end++) isAscii &&= (header[end] ?? 0) < 0x80;
+  return isAscii ? header.toString("latin1", offset, end) : nameOfBytes(header.subarray(offset, end));
 }
 
 /** Octal digits, or binary if the first bit is set. */
 function readNumber(header: Buffer, offset: number, length: number): number {
-  const field = header.subarray(offset, offset + length);
-  if (((field[0] ?? 0) & 0x80) === 0) return Number.parseInt(field.toString("latin1").replaceAll("\0", " "), 8) || 0;
-  return field.reduce((value, byte, index) => value * 256 + (index === 0 ? byte & 0x7f : byte), 0);
+  const end = offset + length;
+  if (((header[offset] ?? 0) & 0x80) !== 0)
+    return header
+      .subarray(offset, end)
+      .reduce((value, byte, index) => value * 256 + (index === 0 ? byte & 0x7f : byte), 0);
+  // An archive may have millions of headers, so this makes no text of the digits.
+  let [value, position] = [0, offset];
+  while (position < end && (header[position] === SPACE || header[position] === 0)) position++;
+  for (; position < end; position++) {
+    const digit = (header[position] ?? 0) - DIGIT_ZERO;
+    if (digit < 0 || digit > 7) break;
+    value = value * 8 + digit;
+  }
+  return value;
 }
 
 /** Records of the form `LENGTH KEY=VALUE\n`, where the length is in bytes. A value need not be text. */
@@ -220,8 +238,11 @@ async function readMap(reader: ByteReader, size: number): Promise<Pick<SparseFil
 }
 
 /** Archives leave out the zeros of a sparse file. */
-export async function* fillHoles({ content, regions, unpackedBytes }: TarEntry, signal: AbortSignal) {
-  if (regions === undefined) return yield* content;
+export function fillHoles(entry: TarEntry, signal: AbortSignal): AsyncIterable<Uint8Array> {
+  return entry.regions === undefined ? entry.content : withZeros(entry, signal);
+}
+
+async function* withZeros({ content, regions = [], unpackedBytes }: TarEntry, signal: AbortSignal) {
   const stored = createByteReader(content, signal);
   let position = 0;
   for (const { offset, bytes } of [...regions, { offset: unpackedBytes, bytes: 0 }]) {

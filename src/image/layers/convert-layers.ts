@@ -13,9 +13,9 @@ import { BlixardError } from "#base/errors.ts";
 import { type BlockRange, findFreeRange, type LayerContent } from "#model/image/layer-files.ts";
 import { placeOf } from "./disk-layout.ts";
 import { applyLayer, buildTree, findNode, type Folder, IMPLIED_FOLDER } from "./file-tree.ts";
-import { decodeIndex, encodeIndex, type LayerEntry, type LayerIndex, type Run } from "./layer-index.ts";
+import { decodeIndex, encodeIndex, type LayerIndex, type Run } from "./layer-index.ts";
 import { createQcow2Writer } from "./qcow2-writer.ts";
-import { createBudget, type LayerOutput, readLayer } from "./read-layer.ts";
+import { countLayer, createBudget, type LayerOutput, MAXIMUM_FILES, readLayer } from "./read-layer.ts";
 import { writeDisk } from "./write-disk.ts";
 
 /** Files are named relative to the folder. */
@@ -45,14 +45,28 @@ export interface LayerResult {
   readonly droppedAttributes: number;
 }
 
+/** Hardly any image has this share of the files that it may have. */
+const UNUSUAL_SHARE = 1 / 8;
+
 /** @throws BlixardError IMAGE_INVALID; errors of the file system */
-export async function convertLayers(folder: string, job: LayerJob): Promise<LayerResult> {
+export async function convertLayers(folder: string, job: LayerJob, maximumFiles = MAXIMUM_FILES): Promise<LayerResult> {
   const index: LayerIndex = new Map(
     job.stored.flatMap(({ indexFile }) => [...decodeIndex(readFileSync(join(folder, indexFile)))]),
   );
   const written: Omit<LayerContent, "diffIds">[] = [];
   let droppedAttributes = 0;
-  const shared = { budget: createBudget(job.maximumBytes), onDroppedAttribute: () => void droppedAttributes++ };
+  const budget = createBudget(job.maximumBytes, maximumFiles);
+  let counted: Promise<void> | undefined;
+  const shared = {
+    budget,
+    onDroppedAttribute: () => void droppedAttributes++,
+    // Counting unpacks all layers once more, so usual images are spared it. An image with too many files is refused
+    // before it has taken gigabytes of memory and disk space.
+    onEntry: () =>
+      budget.files > (1 - UNUSUAL_SHARE) * maximumFiles
+        ? undefined
+        : (counted ??= countFiles(folder, job, maximumFiles)),
+  };
   for (const group of job.groups) {
     const { own, ...content } = await writeLayerFile(folder, group, [...job.stored, ...written], shared);
     for (const [diffId, entries] of own) index.set(diffId, entries);
@@ -67,6 +81,13 @@ export async function convertLayers(folder: string, job: LayerJob): Promise<Laye
   return { written, droppedAttributes };
 }
 
+/** @throws BlixardError IMAGE_INVALID if the new layers have too many */
+async function countFiles(folder: string, { groups, maximumBytes }: LayerJob, maximumFiles: number): Promise<void> {
+  const budget = createBudget(maximumBytes, maximumFiles);
+  for (const { archiveFile } of groups.flatMap(({ layers }) => layers))
+    await countLayer(join(folder, archiveFile), budget);
+}
+
 async function writeLayerFile(
   folder: string,
   { layers, layerFile }: LayerGroup,
@@ -79,18 +100,17 @@ async function writeLayerFile(
     file.append(block);
     return dataBlocks++;
   }
-  const read: LayerIndex = new Map();
+  const own: LayerIndex = new Map();
   for (const { diffId, archiveFile } of layers) {
-    read.set(diffId, await readLayer(join(folder, archiveFile), diffId, { ...shared, store }));
+    own.set(diffId, await readLayer(join(folder, archiveFile), diffId, { ...shared, store }));
   }
   // The ends of the files decide their order, so each needs a place of its own.
   const blockCount = Math.max(1, dataBlocks);
   const firstBlock = findFreeRange(taken, blockCount);
   for (let block = 0; block < dataBlocks; block++) file.map(placeOf(firstBlock + block), 1 + block);
   const move = ([fileBlock, dataBlock, count]: Run): Run => [fileBlock, firstBlock + dataBlock, count];
-  const place = (entry: LayerEntry): LayerEntry => (entry.runs ? { ...entry, runs: entry.runs.map(move) } : entry);
-  const own: LayerIndex = new Map(read.entries().map(([diffId, entries]) => [diffId, entries.map(place)]));
-  const trailer = encodeIndex(own);
+  for (const entries of own.values()) for (const entry of entries) entry.runs &&= entry.runs.map(move);
+  const trailer = await encodeIndex(own);
   file.finish(placeOf(firstBlock + blockCount - 1) + 1, trailer);
   return { own, firstBlock, blockCount, indexBytes: trailer.length };
 }

@@ -4,7 +4,9 @@
  *
  * Names, targets and values have one character for each byte, because they need not be UTF-8.
  */
-import { gunzipSync, gzipSync } from "node:zlib";
+import { buffer } from "node:stream/consumers";
+import { pipeline } from "node:stream/promises";
+import { createGzip, gunzipSync } from "node:zlib";
 
 export type EntryType = "file" | "folder" | "symlink" | "hardlink" | "character" | "block" | "pipe";
 
@@ -30,6 +32,8 @@ export interface FileFacts {
 
 export interface LayerEntry extends FileFacts {
   readonly path: string;
+  /** They move when the place of their layer file is known. A copy of each entry would double the memory. */
+  runs?: readonly Run[];
 }
 
 /** The entries of each layer, by the SHA-256 of its uncompressed archive. */
@@ -37,10 +41,24 @@ export type LayerIndex = Map<string, readonly LayerEntry[]>;
 
 const LINE_BREAK = 0x0a;
 
-/** One text for all entries could be longer than V8 allows. */
-export function encodeIndex(index: LayerIndex): Buffer {
-  const lines = [...index].flatMap(([diffId, entries]) => [diffId, ...entries]);
-  return gzipSync(Buffer.concat(lines.map((line) => Buffer.from(`${JSON.stringify(line)}\n`, "latin1"))));
+const PIECE_LENGTH = 2 ** 16;
+
+/** The lines of millions of files are never all in memory. */
+export function encodeIndex(index: LayerIndex): Promise<Buffer> {
+  function* pieces(): Generator<Buffer> {
+    let text = "";
+    for (const [diffId, entries] of index) {
+      text += `${JSON.stringify(diffId)}\n`;
+      for (const entry of entries) {
+        text += `${JSON.stringify(entry)}\n`;
+        if (text.length < PIECE_LENGTH) continue;
+        yield Buffer.from(text, "latin1");
+        text = "";
+      }
+    }
+    yield Buffer.from(text, "latin1");
+  }
+  return pipeline(pieces, createGzip(), buffer);
 }
 
 /** Only this program has written what it gets. */

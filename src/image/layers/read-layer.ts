@@ -1,8 +1,9 @@
 /** Reads the archive of one layer: passes on the data of its files in blocks, and returns its entries. */
-import { createHash } from "node:crypto";
+import { createHash, type Hash } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { BlixardError } from "#base/errors.ts";
 import { bytesOfName } from "#base/file-names.ts";
+import { formatCount, formatSize } from "#base/quantity.ts";
 import { invalidOciImage } from "#model/image/oci-errors.ts";
 import { TooMuchData } from "../formats/too-much-data.ts";
 import { type ByteReader, createByteReader, remainingOf } from "../formats/byte-reader.ts";
@@ -24,6 +25,8 @@ export interface LayerOutput {
   /** Returns the number of the data block. */
   store(block: Buffer): number;
   onDroppedAttribute(): void;
+  /** It is called after each entry, and may refuse the image. */
+  onEntry(): Promise<void> | undefined;
 }
 
 /** Limit for files and directories of all layers. The largest public images have a few hundred thousand. */
@@ -44,31 +47,45 @@ const ENTRY_TYPES: Readonly<Record<string, EntryType>> = {
   ...{ "3": "character", "4": "block", "5": "folder", "6": "pipe" },
 };
 
-export function createBudget(maximumBytes: number): Budget {
-  return { bytes: maximumBytes, files: MAXIMUM_FILES, textBytes: MAXIMUM_TEXT_BYTES };
+export function createBudget(maximumBytes: number, maximumFiles: number): Budget {
+  return { bytes: maximumBytes, files: maximumFiles, textBytes: MAXIMUM_TEXT_BYTES };
 }
 
 /** @param diffId the SHA-256 that it must have without its compression. @throws BlixardError IMAGE_INVALID */
 export async function readLayer(path: string, diffId: string, output: LayerOutput): Promise<LayerEntry[]> {
-  const packed = createByteReader(createReadStream(path, { highWaterMark: 2 ** 20 }), NEVER);
+  const { budget } = output;
   const hash = createHash("sha256");
-  let remainingBytes = output.budget.bytes;
+  const [entries, folders]: [LayerEntry[], Set<string>] = [[], new Set()];
+  for await (const entry of openLayer(path, budget.bytes, hash)) {
+    const described = describeEntry(entry, output);
+    spend(budget, entry, folders);
+    budget.textBytes -= JSON.stringify(described).length + (ACCOUNTS.test(entry.name) ? entry.unpackedBytes : 0);
+    if (budget.textBytes < 0) throw tooMuchText();
+    entries.push(described.type === "file" ? Object.assign(described, await storeContent(entry, output)) : described);
+    await output.onEntry();
+  }
+  if (hash.digest("hex") !== diffId) throw invalidOciImage("a layer has other content than its config says");
+  return entries;
+}
+
+/** Takes its files from the budget, and neither stores nor remembers them. @throws BlixardError IMAGE_INVALID */
+export async function countLayer(path: string, budget: Budget): Promise<void> {
+  const folders = new Set<string>();
+  for await (const entry of openLayer(path, budget.bytes)) spend(budget, entry, folders);
+}
+
+function openLayer(path: string, maximumBytes: number, hash?: Hash): AsyncIterable<TarEntry> {
+  const packed = createByteReader(createReadStream(path, { highWaterMark: 2 ** 20 }), NEVER);
+  let remainingBytes = maximumBytes;
   async function* checked(): AsyncGenerator<Uint8Array, void> {
     for await (const piece of await unpack(packed)) {
       remainingBytes -= piece.length;
       if (remainingBytes < 0) throw new TooMuchData("container image");
-      hash.update(piece);
+      hash?.update(piece);
       yield piece;
     }
   }
-  const entries: LayerEntry[] = [];
-  for await (const entry of readTar(createByteReader(checked(), NEVER))) {
-    const described = describeEntry(entry, output);
-    spend(output.budget, described, entry.unpackedBytes, entries.at(-1)?.path ?? "");
-    entries.push(described.type === "file" ? { ...described, ...(await storeContent(entry, output)) } : described);
-  }
-  if (hash.digest("hex") !== diffId) throw invalidOciImage("a layer has other content than its config says");
-  return entries;
+  return readTar(createByteReader(checked(), NEVER));
 }
 
 async function unpack(packed: ByteReader): Promise<AsyncIterable<Uint8Array>> {
@@ -114,21 +131,36 @@ function readTime({ extensions, modifiedSeconds }: TarEntry): FileFacts["modifie
   return [Number(seconds), Number(fraction.slice(0, 9).padEnd(9, "0"))];
 }
 
-function spend(budget: Budget, entry: LayerEntry, unpackedBytes: number, previousPath: string): void {
-  const [path, previous] = [entry.path.split("/"), previousPath.split("/")];
-  if (path.length > MAXIMUM_DEPTH) throw invalidOciImage(`a layer has a path with ${path.length} parts`);
-  // A single entry may create many directories.
-  const shared = path.findIndex((part, index) => part !== previous[index]);
-  const files = shared < 0 ? 1 : path.length - shared;
+/** A single entry may create many folders. @param folders those that the layer has created so far */
+function spend(budget: Budget, { name, type, unpackedBytes }: TarEntry, folders: Set<string>): void {
+  const parts = name.split("/").filter((part) => part !== "" && part !== ".");
+  if (parts.length > MAXIMUM_DEPTH) throw invalidOciImage(`a layer has a path with ${parts.length} parts`);
+  const known = folders.size;
+  const isFolder = type === "5" || name.endsWith("/");
+  for (let length = parts.length - (isFolder ? 0 : 1); length > 0; length--) {
+    const folder = parts.slice(0, length).join("/");
+    if (folders.has(folder)) break;
+    folders.add(folder);
+    budget.textBytes -= folder.length;
+  }
+  const files = folders.size - known + (isFolder ? 0 : 1);
   budget.files -= files;
-  budget.bytes -= Math.max(unpackedBytes, files * BLOCK_BYTES);
-  budget.textBytes -= JSON.stringify(entry).length + (ACCOUNTS.test(entry.path) ? unpackedBytes : 0);
+  budget.bytes -= Math.max(unpackedBytes, Math.max(1, files) * BLOCK_BYTES);
   if (budget.bytes < 0) throw new TooMuchData("container image");
-  if (budget.files < 0 || budget.textBytes < 0) throw tooManyFiles();
+  if (budget.files < 0) throw tooManyFiles();
+  if (budget.textBytes < 0) throw tooMuchText();
 }
 
 export function tooManyFiles(): BlixardError {
-  const message = `the container image has more than ${MAXIMUM_FILES} files, or their names and attributes are too long`;
+  return tooLarge(`the container image has more than ${formatCount(MAXIMUM_FILES)} files and folders`);
+}
+
+function tooMuchText(): BlixardError {
+  const limit = formatSize(MAXIMUM_TEXT_BYTES);
+  return tooLarge(`the names and attributes of the container image's files have more than ${limit}`);
+}
+
+function tooLarge(message: string): BlixardError {
   return new BlixardError("IMAGE_INVALID", message, { hint: "Remove the files that the program does not need." });
 }
 

@@ -35,6 +35,8 @@ import { MAXIMUM_FILES, tooManyFiles } from "./read-layer.ts";
 /** As mkfs.ext4 chooses for a disk of 1 GiB. */
 const JOURNAL_BLOCKS = 8192;
 const MAXIMUM_LINKS = 65_000;
+/** Those that ext4 reserves, and those of `/lost+found`, `/.blixard` and its file, do not count as files of the image. */
+const OWN_INODES = FIRST_INODE - 1 + 3;
 
 interface NumberedInode {
   readonly facts: FileFacts;
@@ -103,7 +105,7 @@ function numberInodes(root: Folder): (NumberedInode | undefined)[] {
   const numbers = new Map<FileFacts, number>();
   const pending = [{ folder: root, number: ROOT_INODE, parent: ROOT_INODE }];
   function numberOf(node: TreeNode, parent: number): number {
-    if (inodes.length > MAXIMUM_FILES) throw tooManyFiles();
+    if (inodes.length >= MAXIMUM_FILES + OWN_INODES) throw tooManyFiles();
     if (isFolder(node)) {
       pending.push({ folder: node, number: inodes.push(undefined), parent });
       return inodes.length;
