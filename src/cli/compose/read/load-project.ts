@@ -77,7 +77,7 @@ export function loadProject(request: ProjectRequest, report: Report): Project {
   // All projects with such a name would share their volumes.
   if (!/[a-z0-9]/.test(name))
     report.refuse(top, "the name of the project has no Latin letter and no digit. Give it one, such as `name: shop`.");
-  const merged = loader.merge(files, { directory, variables: { ...variables, [NAME_VARIABLE]: name }, includers: [] });
+  const merged = loader.load(files, { directory, variables: { ...variables, [NAME_VARIABLE]: name }, includers: [] });
   const profiles = request.profiles.length > 0 ? request.profiles : (variables["COMPOSE_PROFILES"] ?? "").split(",");
   const chosen = new Set(profiles.map((profile) => profile.trim()));
   const isActive = (service: Value): boolean => {
@@ -128,6 +128,7 @@ class Loader {
   readonly #report: Report;
   readonly #documents = new Map<string, readonly YamlNode[]>();
   #filesLeft = MAXIMUM_FILES;
+  #isTooLarge = false;
 
   constructor(report: Report) {
     this.#report = report;
@@ -149,13 +150,34 @@ class Loader {
     return names.findLast(Boolean) ?? "";
   }
 
-  merge(files: readonly SourceFile[], scope: Scope): Value | undefined {
+  /** Returns nothing of a project beyond a limit. What is left of it would only cause further, false problems. */
+  load(files: readonly SourceFile[], scope: Scope): Value | undefined {
+    const merged = this.#merge(files, scope);
+    if (merged !== undefined && !this.#isTooLarge) this.#checkCount(merged);
+    return this.#isTooLarge ? undefined : merged;
+  }
+
+  #refuseSize(origin: Origin, message: string): undefined {
+    this.#isTooLarge = true;
+    return this.#report.refuse(origin, message);
+  }
+
+  #checkCount(root: Value): void {
+    const { length } = SECTIONS_WITH_SERVICES.flatMap((name) => entriesOf(root, name));
+    if (length <= MAXIMUM_SERVICES) return;
+    const message = `${length} services are too many: a project may have ${MAXIMUM_SERVICES}. Use several projects.`;
+    this.#refuseSize(valueAt(root, "services") ?? root, message);
+  }
+
+  #merge(files: readonly SourceFile[], scope: Scope): Value | undefined {
     let merged: Value | undefined;
     for (const file of files) {
       for (const own of this.#read(file, scope)) {
         const inner = { ...scope, includers: [...scope.includers, resolve(file.path)] };
         const included = itemsOf(own, "include").flatMap((entry) => this.#include(entry, inner) ?? []);
         const whole = [...included, own].reduce(mergeValues);
+        this.#checkCount(whole);
+        if (this.#isTooLarge) return undefined;
         merged = mergeValues(merged, this.#extendAll(whole, scope));
       }
     }
@@ -183,7 +205,7 @@ class Loader {
   #open(path: string, origin: Origin): SourceFile | undefined {
     if (isAddress(path)) return this.#report.refuse(origin, "only local files can be included. Download it first.");
     if (this.#filesLeft-- <= 0)
-      return this.#report.refuse(origin, `more than ${MAXIMUM_FILES} files are included or extended. Use fewer.`);
+      return this.#refuseSize(origin, `more than ${MAXIMUM_FILES} files are included or extended. Use fewer.`);
     try {
       return { path: shownPath(path), text: readSmallText(path) };
     } catch (error) {
@@ -201,7 +223,7 @@ class Loader {
     const named = textsOf(entry, "env_file");
     const envFiles = named.length > 0 ? named : defaultEnvFileIn(directory);
     const variables = readVariables(scope.variables, envFiles, entry, this.#report);
-    return this.merge(files, { ...scope, directory, variables });
+    return this.#merge(files, { ...scope, directory, variables });
   }
 
   #extendAll(root: Value, scope: Scope): Value {
@@ -236,8 +258,7 @@ class Loader {
     let valuesLeft = MAXIMUM_VALUES;
     return mapServices(root, (services, sectionName) => {
       const refuse = (problem: string): Services =>
-        this.#report.refuse(valueAt(root, sectionName) ?? root, `${problem}. Use several projects.`) ?? [];
-      if (services.length > MAXIMUM_SERVICES) return refuse(`there are more than ${MAXIMUM_SERVICES}`);
+        this.#refuseSize(valueAt(root, sectionName) ?? root, `${problem}. Use several projects.`) ?? [];
       const result: (readonly [string, Value])[] = [];
       for (const [name, service] of services) {
         const whole = extend(service, root, sectionName);
