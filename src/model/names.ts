@@ -123,13 +123,17 @@ export function parseUserName(value: unknown, field = "name"): string {
 }
 
 /** Accepts at most 64 labels. Keys have at most 63 characters, values at most 253 without control characters. */
-export function parseLabels(value: unknown, field = "labels"): Readonly<Record<string, string>> {
+export function parseLabels(
+  value: unknown,
+  field = "labels",
+  uncountedKeys: readonly string[] = [],
+): Readonly<Record<string, string>> {
   if (value === undefined || value === null) return {};
   if (typeof value !== "object" || Array.isArray(value)) {
     throw invalid(field, "labels must be a table of strings", 'Write them as key = "value".');
   }
   const entries: [string, unknown][] = Object.entries(value);
-  if (entries.length > MAXIMUM_LABELS) {
+  if (entries.length > MAXIMUM_LABELS + (uncountedKeys.some((key) => Object.hasOwn(value, key)) ? 1 : 0)) {
     throw invalid(field, `${entries.length} labels are too many`, `Keep at most ${MAXIMUM_LABELS}.`);
   }
   return Object.fromEntries(

@@ -113,7 +113,7 @@ export function readVmForm(values: FormValues): FormReading {
   if (name === undefined) problems["name"] ??= "the VM needs a name.";
   if (given.get("image")?.length === given.get("template")?.length)
     problems["image"] ??= "the VM needs either an image or a template.";
-  const draft = vmDraftFromOptions(options, {});
+  const draft = attempt("program", () => vmDraftFromOptions(options, {})) ?? {};
   // The node would refuse these, too, but could not say at which input.
   for (const { input, field } of entries) {
     if (field === undefined || field === "network" || draft[field] === undefined) continue;

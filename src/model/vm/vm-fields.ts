@@ -250,7 +250,8 @@ export const vmFields = {
     summary: "Labels of the VM",
     option: "label",
     short: "l",
-    parse: parseLabels,
+    // The VMs of a group or a job have all of its labels, and one more that names it.
+    parse: (value: unknown, path: string) => parseLabels(value, path, ["group", "job"]),
   },
   restartPolicy: startFields.restartPolicy,
   onNodeLoss: choiceField({

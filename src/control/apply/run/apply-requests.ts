@@ -87,9 +87,13 @@ export function createApplyRequests(options: ApplyRequestOptions) {
   const view = () => cache.snapshot();
   const parts = createApplyParts(store);
 
+  /** @throws BlixardError INVALID_ARGUMENT for the header, REQUEST_TOO_LARGE */
   async function diff(input: ApplyInput, signal: AbortSignal): Promise<Plan> {
     checkHeader(input.header);
-    return planApply(view(), input, clock.now(), createTurns(clock, signal));
+    const plan = await planApply(view(), input, clock.now(), createTurns(clock, signal));
+    if (plan.projects.length <= MAXIMUM_PROJECTS) return plan;
+    const hint = `Apply at most ${MAXIMUM_PROJECTS} at once.`;
+    throw new BlixardError("REQUEST_TOO_LARGE", `${plan.projects.length} projects are too many`, { hint });
   }
 
   function hasWork(plan: Plan, record: StoredApply): boolean {
@@ -256,13 +260,8 @@ interface Cause {
   readonly items: readonly ApplyItemRecord[];
 }
 
-/** @throws BlixardError REQUEST_TOO_LARGE */
 function newRecord({ clock, telemetry }: ApplyRequestOptions, cause: Cause, projects: readonly string[]): StoredApply {
   const { id, operationId, principal, header, items } = cause;
-  if (projects.length > MAXIMUM_PROJECTS) {
-    const hint = `Apply at most ${MAXIMUM_PROJECTS} at once.`;
-    throw new BlixardError("REQUEST_TOO_LARGE", `${projects.length} projects are too many`, { hint });
-  }
   const caller = describePrincipal(principal);
   const operation = { operationId, caller, timeMs: clock.now(), trace: telemetry.tracing.active() };
   const created = changeOf({ ...operation, project: "", requestDigest: "" });
