@@ -7,6 +7,7 @@ import { MAXIMUM_GUEST_CONNECTIONS } from "#api/guest/otlp-receiver.ts";
 import { MAXIMUM_TOTAL_LENGTH } from "#certificate/read-certificate.ts";
 import { MAXIMUM_FILES as MAXIMUM_COMPOSE_FILES, MAXIMUM_SERVICES } from "#cli/compose/read/load-project.ts";
 import { MAXIMUM_FILES as MAXIMUM_APPLIED_FILES } from "#cli/file/read-file.ts";
+import { MAXIMUM_CONFIG_BYTES } from "#config/text-files.ts";
 import { MAXIMUM_OBJECTS } from "#control/apply/plan-apply.ts";
 import { MAXIMUM_PROJECTS } from "#control/apply/run/apply-requests.ts";
 import { historyLimits } from "#control/apply/run/plan-history.ts";
@@ -58,7 +59,7 @@ import { MAXIMUM_SSH_KEYS, MAXIMUM_UNPACKED_USER_DATA_BYTES, MAXIMUM_USER_DATA_B
 import { MAXIMUM_EGRESS_RANGES } from "#model/vm/egress-ranges.ts";
 import { MAXIMUM_COMMAND_BYTES } from "#model/vm/guest-command.ts";
 import { diskSizeLimits, MAXIMUM_DISK_NAME_LENGTH, MAXIMUM_DISKS, MINIMUM_MOUNTED_BYTES } from "#model/vm/vm-disk.ts";
-import { MAXIMUM_TERMS, MAXIMUM_VARIABLES } from "#model/vm/vm-field-kinds.ts";
+import { MAXIMUM_TERMS, MAXIMUM_VARIABLES, MAXIMUM_WORDS, MAXIMUM_WORDS_LENGTH } from "#model/vm/vm-field-kinds.ts";
 import { vmFields } from "#model/vm/vm-fields.ts";
 import { MAXIMUM_MOUNTED_BYTES, MAXIMUM_MOUNTED_FILES, MAXIMUM_MOUNTS } from "#model/vm/vm-files.ts";
 import { vmHistoryLimits } from "#model/vm/vm-history.ts";
@@ -78,6 +79,7 @@ import { streamLimits } from "#runtime/qemu/channel/agent-port.ts";
 import { OPERATION_RETENTION_MS } from "#store/writes/operations.ts";
 import { MAXIMUM_GUEST_REQUEST_BYTES } from "#telemetry/guest-port.ts";
 import { MAXIMUM_AGE_MS } from "#telemetry/otlp/spool/spool-folder.ts";
+import { ingestLimits } from "#telemetry/recorder/ingest.ts";
 import { baggageLimits } from "#trace/baggage.ts";
 import { duration, figures, setting, size, type Table } from "./figures.ts";
 
@@ -129,12 +131,16 @@ export const inputLimits: readonly Table[] = [
       ],
       ["snapshots", MAXIMUM_SNAPSHOTS],
       ["programs, beside the main one", MAXIMUM_PROGRAMS],
-      ["variables of all programs", MAXIMUM_VARIABLES],
+      ["variables of all programs", figures`${MAXIMUM_VARIABLES}, with ${MAXIMUM_WORDS_LENGTH} characters together`],
+      [
+        "words of a program's command, and of its entrypoint",
+        figures`${MAXIMUM_WORDS}, with ${MAXIMUM_WORDS_LENGTH} characters together`,
+      ],
       ["secrets", figures`${MAXIMUM_VM_SECRETS}, with ${size(MAXIMUM_VM_SECRET_BYTES)} together`],
       ["marks of credentials", MAXIMUM_CREDENTIAL_MARKS],
       [
         "mounted files and folders",
-        figures`${MAXIMUM_MOUNTS}, with ${size(MAXIMUM_MOUNTED_BYTES)} in ${MAXIMUM_MOUNTED_FILES} files together`,
+        figures`${MAXIMUM_MOUNTS}, with ${size(MAXIMUM_MOUNTED_BYTES)} in ${MAXIMUM_MOUNTED_FILES} files and subfolders together`,
       ],
       ["published ports", MAXIMUM_PUBLISHED_PORTS],
       ["egress ranges", MAXIMUM_EGRESS_RANGES],
@@ -159,7 +165,7 @@ export const inputLimits: readonly Table[] = [
       ["memory of a template", size(MAXIMUM_FILE_BYTES.memory)],
       [
         "a container image",
-        figures`${MAXIMUM_LAYERS} layers and ${MAXIMUM_IMAGE_FILES} files. It is stored in ${MAXIMUM_LAYER_FILES} parts, so further layers are sent together with their neighbours`,
+        figures`${MAXIMUM_LAYERS} layers and ${MAXIMUM_IMAGE_FILES} files and folders. It is stored in ${MAXIMUM_LAYER_FILES} parts, so further layers are sent together with their neighbours`,
       ],
       ["earlier versions of an image", MAXIMUM_EARLIER_VERSIONS],
       ["the `source` of a volume", size(MAXIMUM_VOLUME_ARCHIVE_BYTES)],
@@ -181,7 +187,7 @@ export const inputLimits: readonly Table[] = [
     rows: [
       [
         "an apply",
-        figures`${MAXIMUM_OBJECTS} objects in ${MAXIMUM_PROJECTS} projects, from ${MAXIMUM_APPLIED_FILES} files, with ${size(MAXIMUM_APPLY_BYTES)} together`,
+        figures`${MAXIMUM_OBJECTS} objects in ${MAXIMUM_PROJECTS} projects, from ${MAXIMUM_APPLIED_FILES} files of ${size(MAXIMUM_CONFIG_BYTES)} each. The declarations have ${size(MAXIMUM_APPLY_BYTES)} together, with their variables and their lists of mounted files`,
       ],
       ["names in one `after`", MAXIMUM_AFTER],
       ["an apply's wait for something without a deadline", duration(STALL_LIMIT_MS)],
@@ -189,7 +195,10 @@ export const inputLimits: readonly Table[] = [
         "listed applies of a project",
         figures`${historyLimits.applies}; the last ${historyLimits.undoable} can be undone for ${duration(historyLimits.undoableMs)}`,
       ],
-      ["a Compose project", figures`${MAXIMUM_SERVICES} services in ${MAXIMUM_COMPOSE_FILES} files`],
+      [
+        "a Compose project",
+        figures`${MAXIMUM_SERVICES} services, ${MAXIMUM_COMPOSE_FILES} included or extended files, and ${size(MAXIMUM_CONFIG_BYTES)} when it is converted to TOML`,
+      ],
       ["members of a group, and VMs of one `vm create`", MAXIMUM_COUNT],
       ["settings of a group's or a job's VMs", size(MAXIMUM_SETTINGS_BYTES)],
       ["history of a group", figures`${MAXIMUM_VERSIONS} versions, or fewer above ${size(MAXIMUM_HISTORY_BYTES)}`],
@@ -239,7 +248,7 @@ export const inputLimits: readonly Table[] = [
     rows: [
       [
         "a message",
-        figures`${setting("api.max_request_size", size)}, or ${size(messageLimits.jsonBytes)} as JSON; ${messageLimits.elements} fields and items in ${messageLimits.depth} levels`,
+        figures`${setting("api.max_request_size", size)}, or ${size(messageLimits.jsonBytes)} as JSON; ${messageLimits.elements} fields and items in ${messageLimits.depth} levels, or ${messageLimits.elementsWithVm} if it can have the settings of a VM`,
       ],
       ["items of a page", MAXIMUM_PAGE_SIZE],
       [
@@ -261,6 +270,10 @@ export const inputLimits: readonly Table[] = [
       [
         "what one node returns of a trace",
         figures`${answerLimits.spans} spans and ${size(answerLimits.bytes)} of its own, and as much of guests; failed spans and their ancestors come first`,
+      ],
+      [
+        "what the history shows of a guest's span",
+        figures`${ingestLimits.attributes} attributes, ${ingestLimits.events} events, and ${ingestLimits.valueLength} characters of a value, which is then marked as cut`,
       ],
       [
         "a line, and a record",

@@ -97,7 +97,7 @@ export type WordsField = FieldKind<"words", readonly string[]>;
 export const MAXIMUM_WORDS = 256;
 /** The programs of a VM share them, and often each has a copy of the same file. */
 export const MAXIMUM_VARIABLES = 512;
-const MAXIMUM_WORDS_LENGTH = 65_536;
+export const MAXIMUM_WORDS_LENGTH = 65_536;
 
 interface WordsOptions extends FieldWords {
   readonly pattern: RegExp;
