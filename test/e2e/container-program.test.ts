@@ -82,7 +82,10 @@ const promises: Readonly<Record<string, (node: TestNode) => Promise<void>>> = {
   async "has lacked memory only if it ends right after the kill of its child"(node) {
     const scripts = { late: `${HOG}; sleep 5; exit 137`, "at-once": `${HOG}; exit $?` };
     for (const [name, script] of Object.entries(scripts)) {
-      const vm = await ContainerVm.create(node, name, ["--restart", "never"], script);
+      const settings = ["--image", "app", "--memory", "128MiB", "--restart", "never"];
+      // It may end before a wait would see it run.
+      assert.equal((await node.cli(["vm", "create", name, ...settings, "--", "-c", script])).exitCode, 0);
+      const vm = new ContainerVm(node, name);
       const exit = await waitFor(`the end of ${name}`, async () => (await vm.status()).lastExit);
       assert.partialDeepStrictEqual(exit, {
         cause: name === "late" ? "program_failed" : "out_of_memory",
