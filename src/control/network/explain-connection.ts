@@ -86,7 +86,7 @@ async function withAnswersOfGuests(
   const cause = causes.find((each) => each !== undefined);
   if (cause === undefined) return way;
   const step = isBlocked(last) ? { ...last, message: `${last.message}: ${cause.message}`, hint: cause.hint } : cause;
-  return { ...way, steps: way.steps.with(-1, step) };
+  return { ...way, steps: [...way.steps.slice(0, -1), step] };
 }
 
 /** Undefined: the guest has not answered, or it listens as it should. */
