@@ -221,6 +221,7 @@ export class CopyHost {
       ports: { jobs, relay, files: createSenderFiles(this.files.directory) },
       vmId: this.files.vmId,
       instanceId: String(process.pid),
+      isFrozen: () => false,
       whileHalted: (work) => this.whileHalted(work),
       exclusively: (work) => work(),
       report: (event) => this.events.push(event),

@@ -58,6 +58,8 @@ export interface CopySenderOptions {
   readonly tasks: Tasks;
   /** Aborted when the guest has ended, or when the daemon stops. */
   readonly lifetime: AbortSignal;
+  /** A guest is also frozen while only the host of its next copy is silent. */
+  readonly isFrozen: () => boolean;
   /** Does `work` while the guest is halted. */
   readonly whileHalted: (work: () => Promise<void>) => Promise<void>;
   /** Does `work`, which needs the disks without other filters. */
@@ -269,7 +271,7 @@ export function createCopySender(options: CopySenderOptions): CopySender {
 
 /** Ends only with a failure or the signal. */
 function keepCopy(
-  { clock, lifetime }: CopySenderOptions,
+  { clock, lifetime, isFrozen }: CopySenderOptions,
   {
     watch,
     awaitStore,
@@ -285,7 +287,7 @@ function keepCopy(
       either.throwIfAborted();
       await check().catch((error: unknown) => {
         // The copy of a guest that has ended stays complete. The hypervisor of a frozen guest does not answer.
-        if (!lifetime.aborted && watch.silentMs < COPY_LEASE_MS) throw error;
+        if (!lifetime.aborted && !isFrozen() && watch.silentMs < COPY_LEASE_MS) throw error;
       });
       await pause(clock, KEEP_POLL_MS, either);
     }

@@ -52,6 +52,7 @@ export function createMachine(daemon: Daemon, guest: Guest): SimulatedMachine {
     clock,
     tasks: daemon.tasks,
     lifetime: AbortSignal.any([guest.lifetime, stopped.signal]),
+    isFrozen: () => guest.isFrozen,
     whileHalted,
     exclusively: (work) => daemon.withoutReading(vmId, "a change of the copy", work),
     report: stream.push,

@@ -122,6 +122,19 @@ for (const [name, change] of Object.entries(CHANGES)) {
   });
 }
 
+// The guest is frozen for a fraction of a second, and its jobs are checked once in a second.
+for (const delayMs of [0, 250, 500, 750]) {
+  scenario(`the complete copy outlasts a freeze for a next copy that is lost after ${delayMs} ms`, async (scene) => {
+    const places = await createProtectedVm(scene);
+    await CHANGES["a drain of the VM's node"](scene, places);
+    await untilHalfFilled(scene);
+    await scene.pass(delayMs);
+    places.third.powerOff();
+    await scene.pass(10_000);
+    await scene.expectVm("db", { state: "running", diskCopy: { nodeId: places.first.id, state: "complete" } });
+  });
+}
+
 for (const [drained, name] of [
   ["second", "a drain of the copy's node"],
   ["first", "a drain of the VM's node"],

@@ -251,6 +251,7 @@ function createTransfers(parts: MachineParts): Pick<QemuMachine, "snapshots" | "
       ),
       files: createSenderFiles(directory),
     },
+    isFrozen: () => isFrozen(parts.state().freeze),
     exclusively: (work) => backups.without("a change of the copy", work),
     report: (event) => parts.events.push(event),
   });
