@@ -29,8 +29,8 @@ scenario("a VM is not restarted while the other one of its service fails its che
   runPrograms(scene.cluster);
   const { apply, begin, ended } = filesIn(scene);
   await apply(web());
-  const [a = assert.fail()] = scene.machine("node-1").host.guests.values();
-  ailingGuests.add(a);
+  const { id } = await scene.vm("a");
+  ailingGuests.add(scene.machine("node-1").host.guests.get(id) ?? assert.fail("VM a has a guest"));
   await scene.pass();
   const { result, why, done } = await ended(await begin(web({}, ["a"]) + vm("b", "web", { vcpus: 2 })));
   assert.notEqual(result, "succeeded");

@@ -341,7 +341,8 @@ scenario("a silence can come before its problem, and ends by itself", async (sce
     (await list(scene)).map(({ silence }) => silence),
     [undefined],
   );
-  assert.deepEqual(await scene.storeKeysWith("silences"), []);
+  const isDeleted = async () => (await scene.storeKeysWith("silences")).length === 0;
+  await scene.until("the next survey to delete the silence", isDeleted, { limitMs: 15_000 });
 });
 
 scenario(
