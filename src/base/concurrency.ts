@@ -12,11 +12,18 @@ export async function forEachConcurrently<T>(
   const errors: unknown[] = [];
   // All workers share this iterator, so each takes the next item.
   const remaining = Iterator.from(items);
-  async function takeItems(): Promise<void> {
-    for (let next = remaining.next(); next.done !== true && errors.length === 0; next = remaining.next()) {
+  async function takeItems(first: IteratorResult<T>): Promise<void> {
+    for (let next = first; next.done !== true && errors.length === 0; next = remaining.next()) {
       await work(next.value).catch((error: unknown) => errors.push(error));
     }
   }
-  await Promise.all(Array.from({ length: limit }, takeItems));
+  // Most calls have few items or none, so a worker only starts if there is an item for it.
+  const workers: Promise<void>[] = [];
+  while (workers.length < limit) {
+    const first = remaining.next();
+    if (first.done === true) break;
+    workers.push(takeItems(first));
+  }
+  await Promise.all(workers);
   if (errors.length > 0) throw errors[0];
 }

@@ -13,7 +13,11 @@ export const NOT_NEEDED = new Error("the delay is no longer needed");
 /** Waits for `delayMs`. Returns early, with false, when `signal` is aborted. */
 export async function pause(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<boolean> {
   if (isAborted(signal)) return false;
-  await clock.delay(delayMs, signal).catch(() => undefined);
+  try {
+    await clock.delay(delayMs, signal);
+  } catch {
+    return false;
+  }
   return !isAborted(signal);
 }
 
@@ -79,17 +83,24 @@ export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefin
 /**
  * Result of `work`, or undefined after `timeoutMs`. `work` then continues. @throws errors of `work` before the timeout
  */
-export async function atMost<T>(clock: Clock, timeoutMs: number, work: Promise<T>): Promise<T | undefined> {
+export function atMost<T>(clock: Clock, timeoutMs: number, work: Promise<T>): Promise<T | undefined> {
   const done = new AbortController();
-  const late = clock.delay(timeoutMs, done.signal).then(
-    () => undefined,
-    () => undefined,
-  );
-  try {
-    return await Promise.race([work, late]);
-  } finally {
-    done.abort(NOT_NEEDED);
-  }
+  // This avoids `Promise.race`, which would need several more promises for each heartbeat.
+  return new Promise((resolve, reject) => {
+    work.then(
+      (value) => {
+        done.abort(NOT_NEEDED);
+        resolve(value);
+      },
+      (error: unknown) => {
+        done.abort(NOT_NEEDED);
+        reject(error as Error);
+      },
+    );
+    // The second step lets work that has just ended win against a timeout of 0.
+    const giveUp = (): void => queueMicrotask(() => resolve(undefined));
+    clock.delay(timeoutMs, done.signal).then(giveUp, () => undefined);
+  });
 }
 
 /** Calls `work` with a signal that is aborted after `timeoutMs`, or with `signal`. @throws errors of `work` */

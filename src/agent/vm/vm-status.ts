@@ -44,9 +44,10 @@ export function statusOf(node: ReportingNode, { vmId, goal, observed, orphan, ch
   const isOrphan = goal.kind === "orphaned";
   return {
     vmId,
-    ...node,
+    nodeId: node.nodeId,
+    driver: node.driver,
     // The node may have got KVM after the guest started.
-    ...(hardware && { accelerator: hardware.accelerator }),
+    accelerator: hardware?.accelerator ?? node.accelerator,
     machine: hardware && {
       machineType: hardware.machineType,
       hypervisorVersion: hardware.hypervisorVersion,
@@ -77,11 +78,11 @@ export function statusOf(node: ReportingNode, { vmId, goal, observed, orphan, ch
     nextRestartTimeMs: rest?.kind === "waiting" ? rest.startTimeMs : undefined,
     errorCode: observed.errorCode,
     snapshots: observed.snapshots,
-    ...(observed.snapshotEvents && { snapshotEvents: observed.snapshotEvents }),
     checks: machine === undefined || checks?.length === 0 ? undefined : checks,
     liveness: machine?.liveness,
     removed: observed.removed,
     diskSets: observed.diskSets.length === 0 ? undefined : observed.diskSets,
+    ...(observed.snapshotEvents && { snapshotEvents: observed.snapshotEvents }),
     ...(isOrphan && orphan !== undefined ? { orphan } : {}),
   };
 }

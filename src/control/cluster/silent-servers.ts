@@ -4,6 +4,7 @@
  */
 import type { Clock } from "#base/clock.ts";
 import type { Repetition, Tasks } from "#base/tasks.ts";
+import { LEASE_TTL_MS } from "#model/cluster/lease-timing.ts";
 import { isSilent, silentInMs } from "#model/cluster/silence.ts";
 import { CONTROL_ROLE } from "#store/writes/leadership.ts";
 import type { NodeRepository, SilentNode } from "#store/repositories/node-repository.ts";
@@ -19,6 +20,7 @@ export interface SilentServersOptions {
   readonly tasks: Tasks;
 }
 
+/** A server that is overdue, but cannot be given up yet, is checked again after this time. */
 const LOOK_INTERVAL_MS = 500;
 
 export function watchSilentServers({ nodes, view, nodeId, clock, logger, tasks }: SilentServersOptions): Repetition {
@@ -32,12 +34,17 @@ export function watchSilentServers({ nodes, view, nodeId, clock, logger, tasks }
   });
 }
 
-/** The next check is at the moment when the next server would count as silent, because users wait for its VMs. */
+/**
+ * The next check is at the moment when the next server would count as silent, because users wait for its VMs. A
+ * heartbeat that arrives meanwhile gives its server at least the time of a lease.
+ */
 function untilNextLook({ heartbeats }: Pick<StoreView, "heartbeats">, nowMs: number): number {
-  const ahead = [...heartbeats.values()].flatMap(({ written }) =>
-    written === undefined ? [] : [silentInMs(written, nowMs)].filter((leftMs) => leftMs > 0),
-  );
-  return Math.ceil(Math.min(LOOK_INTERVAL_MS, ...ahead));
+  const delays = [...heartbeats.values()].flatMap(({ written }) => {
+    if (written === undefined) return [];
+    const leftMs = silentInMs(written, nowMs);
+    return leftMs > 0 ? leftMs : LOOK_INTERVAL_MS;
+  });
+  return Math.ceil(Math.min(LEASE_TTL_MS, ...delays));
 }
 
 export function findSilentServers(

@@ -19,7 +19,7 @@ import { createWakeSignal, type WakeSignal } from "#base/wake-signal.ts";
 import type { LeaderTerm } from "#store/kv/leader-term.ts";
 import type { StoreChange, StoreView } from "#store/cache/store-view.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
-import type { Telemetry } from "#telemetry/port.ts";
+import type { HistogramCell, Telemetry } from "#telemetry/port.ts";
 import { nothingDone, type PassOutcome, type ReconcilePass, type Reconciler } from "./reconciler.ts";
 
 export interface ControlLoopOptions {
@@ -55,6 +55,13 @@ export function createControlLoop(options: ControlLoopOptions): ControlLoop {
   const { cache, clock, telemetry } = options;
   const periodMs = options.periodMs ?? DEFAULT_PERIOD_MS;
   const passes = new Map<string, LoopPass>();
+  const bindDuration = (name: string, error?: BlixardError): HistogramCell =>
+    telemetry.metrics.bind(schedulerReconcileDuration, {
+      "blixard.scheduler.reconciler": name,
+      "error.type": error?.code,
+    });
+  /** Every change of a VM causes a pass of each loop, so their cells are bound only once. */
+  const goodPasses = new Map<string, HistogramCell>();
 
   /** Passes changes to all reconcilers until the term ends. */
   async function listen(runs: readonly Run[], signal: AbortSignal): Promise<void> {
@@ -135,8 +142,8 @@ export function createControlLoop(options: ControlLoopOptions): ControlLoop {
 
   function report(name: string, start: Moment, changes: LoopChanges, error: BlixardError | undefined): void {
     const durationMs = clock.monotonicMs() - start.monotonicMs;
-    const attributes = { "blixard.scheduler.reconciler": name, "error.type": error?.code };
-    telemetry.metrics.bind(schedulerReconcileDuration, attributes).record(durationMs / 1000);
+    const cell = error === undefined ? goodPasses.getOrInsertComputed(name, bindDuration) : bindDuration(name, error);
+    cell.record(durationMs / 1000);
     const lastError =
       error === undefined
         ? passes.get(name)?.lastError
@@ -152,9 +159,9 @@ type Run = ReturnType<typeof createRun>;
 /** Collects the objects for the next pass of one reconciler, during one term. */
 function createRun(reconciler: Reconciler, wake: WakeSignal, turns: Turns) {
   let everything = true;
-  const vmIds = new Set<string>();
-  const nodeIds = new Set<string>();
-  const objectIds = new Set<string>();
+  let vmIds = new Set<string>();
+  let nodeIds = new Set<string>();
+  let objectIds = new Set<string>();
   /** The VMs that the timer has not reached in this round. An iterator of a map follows its changes. */
   let rest: Iterator<string> | undefined;
   return {
@@ -165,7 +172,8 @@ function createRun(reconciler: Reconciler, wake: WakeSignal, turns: Turns) {
       if (change.everything || (change.access && reconciler.followsAccess === true)) everything = true;
       for (const vmId of change.vmIds) vmIds.add(vmId);
       for (const nodeId of change.nodeIds) nodeIds.add(nodeId);
-      for (const kind of reconciler.kinds ?? []) for (const id of change.objectIds.get(kind) ?? []) objectIds.add(id);
+      for (const [kind, ids] of change.objectIds)
+        if (reconciler.kinds?.includes(kind) === true) for (const id of ids) objectIds.add(id);
       if (everything || vmIds.size + nodeIds.size + objectIds.size > 0) wake.wake();
     },
     noteEverything() {
@@ -182,18 +190,18 @@ function createRun(reconciler: Reconciler, wake: WakeSignal, turns: Turns) {
     /** The next pass looks at everything. */
     isFull: () => everything,
     takeScope(view: StoreView): Pick<ReconcilePass, "vmIds" | "objectIds" | "nodesChanged"> {
-      const ofNodes = nodeIds.values().flatMap((id) => vmIdsOf(view, id));
+      if (!everything) for (const nodeId of nodeIds) for (const vmId of vmIdsOf(view, nodeId)) vmIds.add(vmId);
       const scope = {
-        vmIds: everything ? undefined : new Set([...vmIds, ...ofNodes]),
-        objectIds: everything ? undefined : new Set(objectIds),
+        vmIds: everything ? undefined : vmIds,
+        objectIds: everything ? undefined : objectIds,
         nodesChanged: everything || nodeIds.size > 0,
       };
       // The view may have other tables now, and the iterator would keep the earlier ones.
       if (everything) rest = undefined;
       everything = false;
-      vmIds.clear();
-      nodeIds.clear();
-      objectIds.clear();
+      vmIds = new Set();
+      nodeIds = new Set();
+      objectIds = new Set();
       return scope;
     },
   };

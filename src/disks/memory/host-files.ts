@@ -118,35 +118,46 @@ export class HostFiles {
     const sinceMs = this.#clock.monotonicMs() - JOURNAL_MS;
     for (const { atMs, undo } of this.#unsynced.toReversed()) if (atMs > sinceMs) undo();
     this.#unsynced = [];
-    for (const [, folder] of this.#folders()) for (const file of folder.values()) file.data = file.syncedData;
+    this.#forEachFolder((_path, folder) => folder.forEach((file) => (file.data = file.syncedData)));
   }
 
   storedDisks(): StoredDisk[] {
-    return this.#folders().flatMap(([path, folder, record]) =>
-      [...folder].map(([name, file]) => ({
-        path: `${path}/${name}`,
-        fileId: file.id,
-        content: file.data.content,
-        snapshots: () =>
-          record.snapshots
-            .filter(({ tag, disks }) => disks.includes(name) && file.snapshots.has(tag))
-            .map((snapshot) => snapshot.name),
-        destroy: () => void folder.delete(name),
-        rot: () => rot(file),
-        corrupt() {
-          rot(file);
-          file.isCorrupt = true;
-        },
-      })),
+    const disks: StoredDisk[] = [];
+    this.#forEachFolder((path, folder, record) =>
+      folder.forEach((file, name) => disks.push(describeFile(`${path}/${name}`, name, file, folder, record))),
     );
+    return disks;
   }
 
-  #folders(): (readonly [string, Map<string, DiskFile>, SnapshotRecord])[] {
-    const directories = [...this.vms, ...this.older].map(
-      ([path, { files, record }]) => [`vms/${path}`, files, record] as const,
-    );
-    return [...directories, ["volumes", this.volumes, noSnapshots]];
+  #forEachFolder(visit: (path: string, folder: Map<string, DiskFile>, record: SnapshotRecord) => void): void {
+    for (const directories of [this.vms, this.older])
+      directories.forEach(({ files, record }, path) => visit(`vms/${path}`, files, record));
+    visit("volumes", this.volumes, noSnapshots);
   }
+}
+
+function describeFile(
+  path: string,
+  name: string,
+  file: DiskFile,
+  folder: Map<string, DiskFile>,
+  record: SnapshotRecord,
+): StoredDisk {
+  return {
+    path,
+    fileId: file.id,
+    content: file.data.content,
+    snapshots: () =>
+      record.snapshots
+        .filter(({ tag, disks }) => disks.includes(name) && file.snapshots.has(tag))
+        .map((snapshot) => snapshot.name),
+    destroy: () => void folder.delete(name),
+    rot: () => rot(file),
+    corrupt() {
+      rot(file);
+      file.isCorrupt = true;
+    },
+  };
 }
 
 /** The root disk comes first. */

@@ -157,7 +157,8 @@ export function createWatchCache(options: WatchCacheOptions): WatchCache {
     let applied = 0n;
     for (const event of events) {
       const at = revisionOf(event);
-      const pause = at === applied ? undefined : turns.end();
+      // Most batches are one heartbeat, which is not worth the timer of a turn.
+      const pause = at === applied || events.length === 1 ? undefined : turns.end();
       if (pause !== undefined) {
         publish(applied, touched);
         touched = [];

@@ -236,8 +236,14 @@ export const imageDeletionCodec = createRecordCodec(
   mapModel<{ readonly timeMs: number }>().to(records.ImageDeletionRecordSchema),
 );
 
-/** Objects are stored as the API's messages, so fields of newer versions survive by themselves. */
+const objectCodecs = new Map<object, unknown>();
+
 export function objectCodec<T extends KindMessage>(kind: Kind<T>): RecordCodec<ObjectOf<T>> {
+  return objectCodecs.getOrInsertComputed(kind, () => createObjectCodec(kind)) as RecordCodec<ObjectOf<T>>;
+}
+
+/** Objects are stored as the API's messages, so fields of newer versions survive by themselves. */
+function createObjectCodec<T extends KindMessage>(kind: Kind<T>): RecordCodec<ObjectOf<T>> {
   return createRecordCodec<ObjectOf<T>, T>({
     schema: kind.schema,
     toWire: (object) => object,
