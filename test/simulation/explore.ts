@@ -5,6 +5,7 @@ import { setFlagsFromString } from "node:v8";
 import { Worker } from "node:worker_threads";
 import { type MixName, mixOf } from "./mixes.ts";
 import type { RunResult } from "./simulate.ts";
+import { ENGINE_FLAGS, SEMI_SPACE_MIB } from "./world/engine-flags.ts";
 
 export interface ExploreOptions {
   /** It is asked before each run, so it can end at a deadline or after a failure. */
@@ -18,16 +19,8 @@ export interface ExploreOptions {
   readonly onResult: (result: RunResult) => void;
 }
 
-/** A run allocates much that it needs only for a moment. With more room for that, it collects less garbage. */
-const YOUNG_GENERATION_MB = 192;
-/** A full collection discards optimized code that refers to objects of earlier runs, so it should be rare and keep much. */
-const V8_FLAGS = [
-  "--min-semi-space-size=64",
-  "--initial-old-space-size=1000",
-  "--retain-maps-for-n-gc=50",
-  "--no-flush-bytecode",
-  "--no-parallel-scavenge",
-];
+/** The young generation has three parts of the size of a semi-space. */
+const YOUNG_GENERATION_MB = 3 * SEMI_SPACE_MIB;
 
 export async function explore({
   seeds,
@@ -36,7 +29,7 @@ export async function explore({
   bug,
   onResult,
 }: ExploreOptions): Promise<void> {
-  for (const flag of V8_FLAGS) setFlagsFromString(flag);
+  for (const flag of ENGINE_FLAGS) setFlagsFromString(flag);
   async function work(): Promise<void> {
     const resourceLimits = { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB };
     await using worker = new Worker(new URL("explore-thread.ts", import.meta.url), { workerData: bug, resourceLimits });

@@ -325,11 +325,12 @@ function createMemoryMetrics(): MemoryMetrics {
 }
 
 function keyOf(attributes: Attributes): string {
-  return JSON.stringify(
-    Object.entries(attributes)
-      .filter((entry) => entry[1] !== undefined)
-      .toSorted(([left], [right]) => (left < right ? -1 : 1)),
-  );
+  let key = "";
+  for (const name of Object.keys(attributes).sort()) {
+    const value = attributes[name];
+    if (value !== undefined) key += `${name}\0${typeof value}\0${value}\0`;
+  }
+  return key;
 }
 
 // --- Logs ------------------------------------------------------------------

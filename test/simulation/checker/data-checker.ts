@@ -228,16 +228,15 @@ function countHolders({ machines }: SimulatedCluster, ledger: Ledger): Map<Ledge
     const { expected, past, protectedSince = Infinity } = disk;
     // A VM that was restored from a backup has the same content, but is no copy.
     const folder = isVolume(disk) ? "" : `vms/${disk.vmId}`;
-    const find = (matches: (content: number) => boolean) =>
-      stored
-        .map((files) => files.filter(({ path, content }) => matches(content) && path.startsWith(folder)))
-        .filter((files) => files.length > 0);
-    const versions = find((content) => content >= protectedSince && past.has(content));
-    holders.set(disk, {
-      present: find((content) => expected.has(content)).length,
-      protected: versions.length,
-      protectedFiles: versions.flat().length,
-    });
+    const found = { present: 0, protected: 0, protectedFiles: 0 };
+    for (const files of stored) {
+      const own = files.filter(({ path }) => path.startsWith(folder));
+      const versions = own.filter(({ content }) => content >= protectedSince && past.has(content)).length;
+      if (own.some(({ content }) => expected.has(content))) found.present++;
+      if (versions > 0) found.protected++;
+      found.protectedFiles += versions;
+    }
+    holders.set(disk, found);
   }
   return holders;
 }

@@ -35,6 +35,7 @@ import { createTransport } from "./api-transport.ts";
 import type { SimulatedTargets } from "./archive.ts";
 import type { SimulatedAuthority } from "./authority.ts";
 import { API_PORT, type Surroundings } from "./daemon.ts";
+import { addFirstRecords } from "./first-records.ts";
 import { createHistory, type History } from "./history.ts";
 import { computeCryptoInline } from "./inline-crypto.ts";
 import { createMachine, type SimulatedMachine } from "./machine.ts";
@@ -42,10 +43,8 @@ import { createNetwork, type Network } from "./network.ts";
 import { createProcess } from "./process.ts";
 import { STORE } from "./remote-store.ts";
 import { createScheduler, type Scheduler } from "./scheduler.ts";
+import { shareDecodedRecords } from "./shared-records.ts";
 import { vmDiskFault } from "#gen/telemetry/events.ts";
-import { userKey } from "#store/kv/keys.ts";
-import { userCodec } from "#store/records/codecs.ts";
-import { putRecord } from "#store/writes/transaction-parts.ts";
 
 type ClusterStore = KeyValueStore & Pick<MemoryKeyValueStore, "restartLeases">;
 
@@ -104,10 +103,6 @@ export interface ClusterObserver {
 /** The cluster knows these two users without a login. */
 export const ADMIN = { kind: "user", certificate: Buffer.from("admin") } as const satisfies Credentials;
 export const OPERATOR = { kind: "user", certificate: Buffer.from("ada") } as const satisfies Credentials;
-const KNOWN_USERS = [
-  ["admin", "admin"],
-  ["ada", "operator"],
-] as const;
 /** Users have this name on the network. */
 export const USERS = "users";
 const CAPACITY: NodeResources = { vcpus: 16, memoryBytes: 2 ** 33, diskBytes: 2 ** 36 };
@@ -123,6 +118,7 @@ const LONGEST_MS: Readonly<Record<SimulatedWork, number>> = {
 /** Its machines are on, and their daemons have not started yet. */
 export async function createSimulatedCluster(options: ClusterOptions): Promise<SimulatedCluster> {
   await computeCryptoInline();
+  shareDecodedRecords();
   const scheduler = options.scheduler ?? createScheduler();
   const random = createSeededRandom(options.seed);
   const history = createHistory(scheduler, options.onLine);
@@ -142,7 +138,7 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
   let wasRecovered = false;
   const forgottenMoves = new Set<string>();
   let store = options.store ?? createMemoryKeyValueStore({ clock });
-  await scheduler.run(addKnownUsers(store));
+  await scheduler.run(addFirstRecords(store));
   let cache = await scheduler.run(watchStore(createSealingStore(store, keyring), clock, observers));
   const surroundings: Surroundings = {
     scheduler,
@@ -274,14 +270,6 @@ async function watchStore(
     }
   });
   return cache;
-}
-
-/** The leader acts for the author of an apply with the rights that the store has for that user. */
-function addKnownUsers(store: KeyValueStore): Promise<unknown> {
-  const success = KNOWN_USERS.map(([name, role]) =>
-    putRecord(userKey(name), userCodec, { name, role, createTimeMs: 0, keys: [] }),
-  );
-  return store.transact({ compare: [], success });
 }
 
 /** A real node finds the same in certificates. An agent asks a server for it. */

@@ -1,6 +1,8 @@
 /**
  * A run creates some 15,000 abort signals. Those of Node.js can be sent to other threads and hold each other weakly, which
  * is slow. These have only what the daemon uses, and call listeners in the same order.
+ *
+ * Loading this file replaces the signals of the whole thread. Load it before the product's code.
  */
 type Listener = () => void;
 
@@ -9,7 +11,8 @@ const ABORTED = new DOMException("This operation was aborted", "AbortError");
 class LightSignal {
   aborted = false;
   reason: unknown;
-  #listeners: Set<Listener> | undefined;
+  /** A set would take longer to add and remove the one or two listeners of most signals. */
+  #listeners: Listener[] | undefined;
   #followers: Set<LightSignal> | undefined;
   #sources: readonly LightSignal[] | undefined;
 
@@ -33,14 +36,20 @@ class LightSignal {
     return new LightSignal();
   }
 
-  addEventListener(_type: "abort", listener: Listener, { signal }: { readonly signal?: LightSignal } = {}): void {
+  addEventListener(_type: "abort", listener: Listener, options?: { readonly signal?: LightSignal }): void {
+    const signal = options?.signal;
     if (this.aborted || signal?.aborted === true) return;
-    (this.#listeners ??= new Set()).add(listener);
+    if (this.#listeners === undefined) this.#listeners = [listener];
+    else if (!this.#listeners.includes(listener)) this.#listeners.push(listener);
     signal?.addEventListener("abort", () => this.removeEventListener("abort", listener));
   }
 
   removeEventListener(_type: "abort", listener: Listener): void {
-    this.#listeners?.delete(listener);
+    const listeners = this.#listeners;
+    const index = listeners?.indexOf(listener) ?? -1;
+    if (listeners === undefined || index === -1) return;
+    if (listeners.length === 1) this.#listeners = undefined;
+    else listeners.splice(index, 1);
   }
 
   /** `setMaxListeners` of `node:events` calls this. */
@@ -52,16 +61,23 @@ class LightSignal {
 
   abort(reason: unknown = ABORTED): void {
     if (this.aborted) return;
-    const signals = [this, ...(this.#followers ?? [])];
-    for (const signal of signals) {
-      signal.aborted = true;
-      signal.reason = reason;
-      for (const source of signal.#sources ?? []) source.#followers?.delete(signal);
-    }
-    for (const signal of signals) {
-      for (const listener of signal.#listeners ?? []) listener();
-      signal.#listeners = undefined;
-    }
+    this.#markAborted(reason);
+    if (this.#followers === undefined) return this.#callListeners();
+    const followers = [...this.#followers];
+    for (const follower of followers) follower.#markAborted(reason);
+    for (const signal of [this, ...followers]) signal.#callListeners();
+  }
+
+  #markAborted(reason: unknown): void {
+    this.aborted = true;
+    this.reason = reason;
+    if (this.#sources !== undefined) for (const source of this.#sources) source.#followers?.delete(this);
+  }
+
+  /** A listener may remove a later one. */
+  #callListeners(): void {
+    for (let listener = this.#listeners?.shift(); listener !== undefined; listener = this.#listeners?.shift())
+      listener();
   }
 }
 
@@ -73,7 +89,4 @@ class LightController {
   }
 }
 
-/** It changes this whole thread. Call it before the product's code is loaded. */
-export function useLightSignals(): void {
-  Object.assign(globalThis, { AbortController: LightController, AbortSignal: LightSignal });
-}
+Object.assign(globalThis, { AbortController: LightController, AbortSignal: LightSignal });

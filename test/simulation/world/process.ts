@@ -43,16 +43,17 @@ export function createProcess(scheduler: Scheduler, options: ProcessOptions): Si
     if (!isAlive) return new Promise(() => undefined);
     if (signal?.aborted === true) return Promise.reject(signal.reason);
     if (delayMs <= 0) return Promise.resolve();
+    if (signal === undefined) return new Promise((resolve) => scheduler.after(delayMs, () => enter(resolve)));
     return new Promise((resolve, reject) => {
       const timer = scheduler.after(delayMs, () => {
-        signal?.removeEventListener("abort", abort);
+        signal.removeEventListener("abort", abort);
         enter(resolve);
       });
       function abort(): void {
         timer.cancel();
         if (isAlive) reject(signal?.reason);
       }
-      signal?.addEventListener("abort", abort, { once: true });
+      signal.addEventListener("abort", abort);
     });
   }
 

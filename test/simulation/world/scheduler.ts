@@ -2,6 +2,9 @@
  * Simulated time. It jumps from one event to the next, and everything that an event causes runs before the next one.
  * Events at the same time run in the order in which they were added, so a seed always gives the same run.
  */
+import { createHook } from "node:async_hooks";
+import { EventQueue } from "./event-queue.ts";
+
 export interface Scheduler {
   /** Time since the start of the simulation. */
   readonly nowMs: number;
@@ -14,92 +17,48 @@ export interface Timer {
   cancel(): void;
 }
 
-class TimedEvent implements Timer {
-  readonly timeMs: number;
-  readonly order: number;
-  run: (() => void) | undefined;
+/** A turn of the real event loop costs more than most events, but the test runner needs one now and then. */
+const EVENTS_PER_TURN = 200;
 
-  constructor(timeMs: number, order: number, run: () => void) {
-    this.timeMs = timeMs;
-    this.order = order;
-    this.run = run;
-  }
-
-  cancel(): void {
-    this.run = undefined;
-  }
-
-  isBefore(other: TimedEvent): boolean {
-    return this.timeMs === other.timeMs ? this.order < other.order : this.timeMs < other.timeMs;
-  }
-}
+/** It runs the callbacks of all settled promises, and those of `process.nextTick`. Node.js has no public name for it. */
+const runMicrotasks = Reflect.get(process, "_tickCallback") as () => void;
 
 export function createScheduler(): Scheduler {
-  const heap: TimedEvent[] = [];
+  const events = new EventQueue();
   let nowMs = 0;
-  let count = 0;
 
-  function runNext(): boolean {
-    for (let event = pop(heap); event !== undefined; event = pop(heap)) {
-      if (event.run === undefined) continue;
-      nowMs = event.timeMs;
-      event.run();
-      return true;
+  async function run<T>(work: Promise<T>): Promise<T> {
+    let isOver = false;
+    const end = (): void => void (isOver = true);
+    work.then(end, end);
+    // Some code waits with `setImmediate` itself, such as joined transactions.
+    let needsTurn = false;
+    const hook = createHook({ trackPromises: false, init: (_id, type) => void (needsTurn ||= type !== "TickObject") });
+    const { promise, resolve, reject } = Promise.withResolvers<T>();
+
+    function runEvents(): void {
+      needsTurn = false;
+      for (let count = 0; count < EVENTS_PER_TURN && !needsTurn; count++) {
+        if (isOver) return resolve(work);
+        const event = events.takeFirst();
+        if (event === undefined) return reject(new Error("the simulation waits for something that never happens"));
+        nowMs = event.timeMs;
+        event.run();
+        runMicrotasks();
+      }
+      setImmediate(setImmediate, runEvents);
     }
-    return false;
+
+    hook.enable();
+    setImmediate(setImmediate, runEvents);
+    return promise.finally(() => hook.disable());
   }
 
   return {
     get nowMs() {
       return nowMs;
     },
-    after(delayMs, run) {
-      const event = new TimedEvent(nowMs + Math.max(0, delayMs), count++, run);
-      push(heap, event);
-      return event;
-    },
-    run(work) {
-      let isOver = false;
-      const end = (): void => void (isOver = true);
-      work.then(end, end);
-      return new Promise((resolve, reject) => {
-        // The second turn is for code that waits with `setImmediate` itself, such as joined transactions.
-        const nextTurn = (): void => void setImmediate(setImmediate, step);
-        function step(): void {
-          if (isOver) resolve(work);
-          else if (runNext()) nextTurn();
-          else reject(new Error("the simulation waits for something that never happens"));
-        }
-        nextTurn();
-      });
-    },
+    after: (delayMs, work) => events.add(nowMs + Math.max(0, delayMs), work),
+    run,
   };
-}
-
-function push(heap: TimedEvent[], event: TimedEvent): void {
-  let index = heap.length;
-  while (index > 0) {
-    const parent = heap[(index - 1) >> 1];
-    if (parent === undefined || parent.isBefore(event)) break;
-    heap[index] = parent;
-    index = (index - 1) >> 1;
-  }
-  heap[index] = event;
-}
-
-function pop(heap: TimedEvent[]): TimedEvent | undefined {
-  const first = heap[0];
-  const last = heap.pop();
-  if (last === undefined || last === first) return first;
-  let index = 0;
-  for (;;) {
-    const left = heap[2 * index + 1];
-    const right = heap[2 * index + 2];
-    const child = left !== undefined && right?.isBefore(left) === true ? right : left;
-    if (child === undefined || last.isBefore(child)) break;
-    heap[index] = child;
-    index = 2 * index + (child === left ? 1 : 2);
-  }
-  heap[index] = last;
-  return first;
 }

@@ -22,7 +22,7 @@ const MAXIMUM_EVENTS_PER_BATCH = 1000;
 
 /** @param limit number of revisions to keep at least */
 export function createMemoryHistory(limit: number): MemoryHistory {
-  const wakers = new Set<() => void>();
+  let wakers: (() => void)[] = [];
   let history: HistoryEntry[] = [];
   let revision = 1n;
   let compactedRevision = 0n;
@@ -30,6 +30,7 @@ export function createMemoryHistory(limit: number): MemoryHistory {
 
   function wakeAll(): void {
     for (const wake of wakers) wake();
+    wakers = [];
   }
 
   function compact(upTo: bigint): void {
@@ -53,20 +54,6 @@ export function createMemoryHistory(limit: number): MemoryHistory {
     return { revision, events };
   }
 
-  async function nextChange(signal: AbortSignal, ready: () => boolean): Promise<void> {
-    if (ready() || signal.aborted) return;
-    await new Promise<void>((resolve) => {
-      const wake = (): void => {
-        if (!ready() && !signal.aborted) return;
-        wakers.delete(wake);
-        signal.removeEventListener("abort", wake);
-        resolve();
-      };
-      wakers.add(wake);
-      signal.addEventListener("abort", wake);
-    });
-  }
-
   return {
     get revision() {
       return revision;
@@ -82,15 +69,25 @@ export function createMemoryHistory(limit: number): MemoryHistory {
     compact,
     async *watch(prefix, fromRevision, signal) {
       let next = fromRevision;
-      while (!signal.aborted) {
-        if (closed) throw new BlixardError("STORE_UNAVAILABLE", "the store is closed");
-        if (next <= compactedRevision) {
-          throw new BlixardError("STORE_COMPACTED", `revision ${next} has been compacted, list again`);
+      let wake = (): void => {};
+      const onAbort = (): void => wake();
+      signal.addEventListener("abort", onAbort);
+      try {
+        while (!signal.aborted) {
+          if (closed) throw new BlixardError("STORE_UNAVAILABLE", "the store is closed");
+          if (next <= compactedRevision) {
+            throw new BlixardError("STORE_COMPACTED", `revision ${next} has been compacted, list again`);
+          }
+          if (next > revision) {
+            await new Promise<void>((resolve) => wakers.push((wake = resolve)));
+            continue;
+          }
+          const batch = read(prefix, next);
+          next = batch.revision + 1n;
+          if (batch.events.length > 0) yield batch;
         }
-        const batch = next > revision ? { revision: next - 1n, events: [] } : read(prefix, next);
-        next = batch.revision + 1n;
-        if (batch.events.length > 0) yield batch;
-        else await nextChange(signal, () => closed || revision >= next || next <= compactedRevision);
+      } finally {
+        signal.removeEventListener("abort", onAbort);
       }
     },
     close() {
@@ -105,6 +102,9 @@ function keyOfEvent(event: WatchEvent): string {
 }
 
 function firstIndexAtOrAfter(history: readonly HistoryEntry[], revision: bigint): number {
+  // Most watchers lack only the last revision.
+  const last = history.length - 1;
+  if (history[last]?.revision === revision) return last;
   let low = 0;
   let high = history.length;
   while (low < high) {

@@ -84,13 +84,13 @@ export function createMemoryKeyValueStore(options: MemoryKeyValueStoreOptions): 
     leases.moveKey(key, previous?.leaseId, leaseId);
     const entry: KeyValue = {
       key,
-      value: Uint8Array.from(value),
+      value: new Uint8Array(value),
       createRevision: previous?.createRevision ?? at,
       modRevision: at,
       leaseId,
     };
     entries.set(key, entry);
-    sortedKeys.add(key);
+    if (previous === undefined) sortedKeys.add(key);
     return { kind: "put", entry };
   }
 

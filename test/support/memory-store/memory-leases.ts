@@ -1,6 +1,7 @@
 /** Leases of the in-memory store: the keys below each, and when it expires. */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
+import { NOT_NEEDED } from "#base/waiting.ts";
 import type { Lease } from "#store/kv/key-value-store.ts";
 
 export interface MemoryLeases {
@@ -21,7 +22,9 @@ export interface MemoryLeases {
 interface LeaseState {
   readonly ttlMs: number;
   readonly keys: Set<string>;
-  cancelExpiry: () => void;
+  /** It is a time of the monotonic clock. */
+  endMs: number;
+  readonly ended: AbortController;
 }
 
 /** @param onEnd receives the keys of a lease that expired or was revoked */
@@ -32,17 +35,20 @@ export function createMemoryLeases(clock: Clock, onEnd: (keys: readonly string[]
   function end(id: string): void {
     const lease = leases.get(id);
     if (lease === undefined) return;
-    lease.cancelExpiry();
+    lease.ended.abort(NOT_NEEDED);
     leases.delete(id);
     onEnd([...lease.keys]);
   }
 
-  function restart(id: string, lease: LeaseState): void {
-    lease.cancelExpiry();
-    const cancellation = new AbortController();
-    lease.cancelExpiry = () => cancellation.abort();
-    clock.delay(lease.ttlMs, cancellation.signal).then(
-      () => end(id),
+  function restart(lease: LeaseState): void {
+    lease.endMs = clock.monotonicMs() + lease.ttlMs;
+  }
+
+  /** A renewal only moves the end, because a new timer for each heartbeat would be slow. */
+  function awaitEnd(id: string, lease: LeaseState): void {
+    const { endMs } = lease;
+    clock.delay(endMs - clock.monotonicMs(), lease.ended.signal).then(
+      () => (lease.endMs === endMs ? end(id) : awaitEnd(id, lease)),
       () => undefined,
     );
   }
@@ -50,7 +56,7 @@ export function createMemoryLeases(clock: Clock, onEnd: (keys: readonly string[]
   function renew(id: string): Lease {
     const lease = leases.get(id);
     if (lease === undefined) throw new BlixardError("LEASE_LOST", `lease ${id} has expired`);
-    restart(id, lease);
+    restart(lease);
     return { id, ttlMs: lease.ttlMs };
   }
 
@@ -59,23 +65,29 @@ export function createMemoryLeases(clock: Clock, onEnd: (keys: readonly string[]
       // etcd uses whole seconds and grants at least one.
       const ttlMs = Math.max(1, Math.ceil(requestedMs / 1000)) * 1000;
       const id = (nextNumber++).toString(16);
-      const lease: LeaseState = { ttlMs, keys: new Set(), cancelExpiry: () => {} };
+      const lease: LeaseState = {
+        ttlMs,
+        keys: new Set(),
+        endMs: clock.monotonicMs() + ttlMs,
+        ended: new AbortController(),
+      };
       leases.set(id, lease);
-      restart(id, lease);
+      awaitEnd(id, lease);
       return { id, ttlMs };
     },
     has: (id) => leases.has(id),
     renew,
     revoke: end,
     moveKey(key, from, to) {
+      if (from === to) return;
       if (from !== undefined) leases.get(from)?.keys.delete(key);
       if (to !== undefined) leases.get(to)?.keys.add(key);
     },
     restart() {
-      for (const [id, lease] of leases) restart(id, lease);
+      for (const lease of leases.values()) restart(lease);
     },
     close() {
-      for (const lease of leases.values()) lease.cancelExpiry();
+      for (const lease of leases.values()) lease.ended.abort(NOT_NEEDED);
     },
   };
 }
