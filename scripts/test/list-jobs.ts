@@ -43,6 +43,7 @@ function jobOf(suite: Omit<Suite, "files">, name: string, file?: string): Job {
     level: suite.level,
     needs: suite.needs ?? [],
     environment: suite.environment ?? {},
+    nodeFlags: suite.nodeFlags ?? [],
     sharedProcess: suite.sharedProcess,
     slots: suite.slots ?? 1,
     limitMs: suite.limitMinutes * 60_000,

@@ -73,6 +73,7 @@ function commandOf(jobs: readonly [Job, ...Job[]], resultsPath: string): string[
     "node",
     COMPILER_GUARD,
     `--import=${import.meta.resolve("./untracked-promises.ts")}`,
+    ...jobs[0].nodeFlags,
     join(import.meta.dirname, "run-files.ts"),
     resultsPath,
     ...jobs.flatMap(({ file }) => file ?? []),

@@ -7,6 +7,7 @@
  *   "long"    `npm run long`   90 minutes
  *   a set     `npm run long`   30 minutes   one set in each run
  */
+import { ENGINE_FLAGS } from "#test/simulation/world/engine-flags.ts";
 import type { Level } from "./job.ts";
 import type { Need } from "./needs/need.ts";
 
@@ -17,12 +18,17 @@ export interface Suite {
   readonly limitMinutes: number;
   readonly needs?: readonly Need[];
   readonly environment?: Readonly<Record<string, string>>;
+  readonly nodeFlags?: readonly string[];
   readonly sharedProcess?: string | undefined;
   readonly slots?: number;
   readonly usesMachineNetwork?: boolean;
 }
 
 const UNITS = { level: "quick", limitMinutes: 30 } as const;
+const SIMULATIONS = {
+  ...UNITS,
+  nodeFlags: [...ENGINE_FLAGS, `--import=${import.meta.resolve("#test/simulation/world/light-signals.ts")}`],
+} as const;
 const SEEDS = { level: "long", limitMinutes: 60, slots: Infinity } as const;
 const QUICK = { level: "quick", limitMinutes: 20 } as const;
 const CI = { level: "ci", limitMinutes: 20 } as const;
@@ -57,19 +63,28 @@ const stack = (names: readonly string[], ...backends: readonly Need[]): Suite =>
 const SLOW_UNITS = [
   ...filesIn("src", "backup/direct-archive", "cli/vm/copy-folder", "image/image-store", "store/kv/store-trouble"),
   ...filesIn("src", "telemetry/otlp/outage"),
+];
+const SLOW_SCENARIOS = [
   ...filesIn("test/simulation/scenarios", "apply-releases", "apply-way-back", "release-speed", "replace-copy"),
   ...filesIn("test/simulation/scenarios", "notifiers", "problems", "staying-up"),
 ];
 
-/** Each takes less than ten seconds. Other integration tests, also new ones, run in CI. */
-const QUICK_INTEGRATION = [
-  ...["api-{context,listeners,protocols,services,telemetry,tls}", "operation-ids", "cli-conflicts", "launcher"],
-  ...["apply", "apply-*", "backup-volumes", "backups", "copy-record", "volumes", "snapshots-of-nodes"],
-  ...["etcd-{external,signals,store}", "assignment-memory", "object-delivery", "failing-tasks", "node-tunnels"],
-  ...["certificates", "export-secrets", "key-holders", "lost-access", "powers", "secrets"],
-  ...["converter-jail", "egress-guard", "explain-url", "networks", "routes", "vm-ports"],
-  ...["metrics-page", "telemetry-{doctor-ways,inspection}"],
+/**
+ * Each takes less than ten seconds. Other integration tests, also new ones, run in CI. The files of a list share a process,
+ * because loading and compiling the product takes longer than most of them.
+ */
+const QUICK_APPLIES = ["apply", "apply-*", "cli-conflicts"];
+const QUICK_CALLS = [
+  ...["api-{context,listeners,protocols,services,telemetry,tls}", "operation-ids", "powers", "lost-access"],
+  ...["backup-volumes", "backups", "copy-record", "volumes", "snapshots-of-nodes", "object-delivery"],
+  ...["certificates", "secrets", "networks", "routes", "vm-ports", "explain-url", "metrics-page"],
 ];
+const QUICK_PROGRAMS = [
+  ...["etcd-{external,store}", "failing-tasks", "node-tunnels", "export-secrets", "key-holders", "converter-jail"],
+  "telemetry-{doctor-ways,inspection}",
+];
+/** These have hooks for all their tests, change the machine, or measure the memory of their process. */
+const QUICK_ALONE = ["launcher", "etcd-signals", "egress-guard", "assignment-memory"];
 
 /** Real daemons and guests: a boot, the data of a VM, a killed daemon, an apply and the guide's configuration. */
 const END_TO_END_IN_CI = [
@@ -81,6 +96,7 @@ const END_TO_END_IN_CI = [
 export const SUITES: readonly Suite[] = [
   { ...CI, files: ["images/{agent,kvm-probe}/build.test.ts"], needs: ["compiler"] },
   { ...UNITS, files: SLOW_UNITS, level: "ci", sharedProcess: "slow-units" },
+  { ...SIMULATIONS, files: SLOW_SCENARIOS, level: "ci", sharedProcess: "slow-simulations" },
   // One process for all of them would be the last to end.
   { ...UNITS, files: ["src/{backup,telemetry}/**"], sharedProcess: "units-of-backups-and-telemetry" },
   { ...UNITS, files: ["src/{cli,config,sdk,view,web}/**"], sharedProcess: "units-of-clients" },
@@ -94,10 +110,13 @@ export const SUITES: readonly Suite[] = [
   },
   { ...SEEDS, files: filesIn("test/simulation", "planted-bugs") },
   { ...UNITS, files: filesIn("test/simulation", "simulator") },
-  { ...UNITS, files: ["test/simulation/scenarios/[a-l]*"], sharedProcess: "simulations-a-to-l" },
-  { ...UNITS, files: ["test/simulation/**"], sharedProcess: "simulations" },
+  { ...SIMULATIONS, files: ["test/simulation/scenarios/[a-l]*"], sharedProcess: "simulations-a-to-l" },
+  { ...SIMULATIONS, files: ["test/simulation/**"], sharedProcess: "simulations" },
   { ...UNITS, files: ["test/*", "{bench,images,scripts}/**", "test/**/support/**"], sharedProcess: "tools" },
-  { ...QUICK, files: filesIn("test/integration", ...QUICK_INTEGRATION) },
+  { ...QUICK, files: filesIn("test/integration", ...QUICK_APPLIES), sharedProcess: "applies" },
+  { ...QUICK, files: filesIn("test/integration", ...QUICK_CALLS), sharedProcess: "calls" },
+  { ...QUICK, files: filesIn("test/integration", ...QUICK_PROGRAMS), sharedProcess: "programs" },
+  { ...QUICK, files: filesIn("test/integration", ...QUICK_ALONE) },
   { ...CI, files: filesIn("test/integration", "image-builds"), needs: ["buildah", "podman"] },
   { ...LONG, files: filesIn("test/integration", "ntfy"), needs: ["ntfy"] },
   { ...CI, files: ["test/integration/**"] },
