@@ -133,3 +133,14 @@ function written(steps: readonly BuildStep[], file: string): string {
 function commands(steps: readonly BuildStep[]): string[] {
   return steps.flatMap((step) => (step.kind === "run" ? [step.argv.join(" ")] : []));
 }
+
+it("a manifest loses the components that its recipe omits", () => {
+  const change = {
+    version: "0.100.0",
+    additions: {},
+    omissions: ["example.com/exporter/fileexporter"],
+    sourceDir: "/s",
+  };
+  const text = adaptManifest(manifest, change);
+  assert.deepEqual([text.includes("otlpreceiver v0.100.0"), text.includes("fileexporter")], [true, false]);
+});

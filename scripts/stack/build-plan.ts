@@ -89,7 +89,7 @@ function planCollector(
     {
       kind: "write",
       file: manifestFile,
-      text: adaptManifest(inputs.manifest, { version: program.version, additions: recipe.additions, sourceDir }),
+      text: adaptManifest(inputs.manifest, { ...recipe, version: program.version, sourceDir }),
     },
     ...checksums(sourceDir),
     run("resolving its modules", workDir, [builder, "--config", manifestFile, "--skip-compilation"]),
@@ -116,18 +116,25 @@ function run(says: string, cwd: string, argv: readonly string[]): BuildStep {
 interface ManifestChange {
   readonly version: string;
   readonly additions: CollectorRecipe["additions"];
+  readonly omissions?: CollectorRecipe["omissions"];
   /** Folder for the builder's output. */
   readonly sourceDir: string;
 }
 
-/** The shipped manifest with other versions, additional components and another output folder. */
-export function adaptManifest(manifest: string, { version, additions, sourceDir }: ManifestChange): string {
+/** The shipped manifest with other versions, other components and another output folder. */
+export function adaptManifest(
+  manifest: string,
+  { version, additions, omissions = [], sourceDir }: ManifestChange,
+): string {
   const document = parseDocument(manifest);
   if (document.errors.length > 0 || !isMap(document.contents)) throw new Error("the manifest is not a YAML mapping");
   document.setIn(["dist", "output_path"], sourceDir);
   document.setIn(["dist", "version"], version);
   for (const { key, value } of document.contents.items) {
     if (!isSeq(value)) continue;
+    value.items = value.items.filter(
+      (item) => !isMap(item) || !omissions.includes(String(item.get("gomod")).replace(/ v\S+$/, "")),
+    );
     for (const [index] of value.items.entries()) {
       const path = [String(key), index, "gomod"];
       document.setIn(path, String(document.getIn(path)).replace(/ v\S+$/, ` v${version}`));

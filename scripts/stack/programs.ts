@@ -29,6 +29,8 @@ export interface CollectorRecipe {
   readonly kind: "collector";
   /** Components in addition to those in the manifest: Go modules by section. */
   readonly additions: Readonly<Record<string, readonly string[]>>;
+  /** Go modules of the manifest that are left out. */
+  readonly omissions?: readonly string[];
   readonly tags?: readonly string[];
 }
 
@@ -64,7 +66,8 @@ export const PROGRAMS: Readonly<Record<ProgramName, Program>> = {
     name: "collector-oldest",
     version: "0.100.0",
     executable: "otelcol-blixard",
-    recipe: { kind: "collector", additions: {} },
+    // The stock image of this version lacks it too.
+    recipe: { kind: "collector", additions: {}, omissions: [`${contrib}/processor/deltatocumulativeprocessor`] },
   },
   /** The newest version with Datadog's exporter and connector, which make up most of its size. */
   "collector-datadog": {

@@ -33,7 +33,9 @@ const collectors: readonly { readonly name: BackendName; readonly hasDatadog: bo
 function configFor(collector: BackendName, file: string): string {
   if (collector === "collector") return `yaml:${readFileSync(file, "utf8")}`;
   const guide = readFileSync(join(folder, "../../docs/how-to/integrations.md"), "utf8");
-  const script = /^sed '(.*)'/m.exec(guide)?.[1] ?? assert.fail("the guide has no command for older Collectors");
+  const [forOlder, forOldest] = Array.from(guide.matchAll(/^sed '(.*)'/gm), ([, each]) => each);
+  assert.ok(forOlder && forOldest, "the guide has two commands for older Collectors");
+  const script = collector === "collector-oldest" ? `${forOlder}; ${forOldest}` : forOlder;
   return `yaml:${execFileSync("sed", [script, file], { encoding: "utf8" })}`;
 }
 
