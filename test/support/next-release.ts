@@ -25,20 +25,22 @@ export async function buildNextRelease(): Promise<NextRelease> {
   await writeFile(join(directory, "package.json"), '{ "type": "module" }');
   const bundle = join(directory, "dist");
   await buildBundle(bundle);
-  await replaceIn(bundle, `= "${manifest.version}"`, `= "${version}"`);
+  await replaceVersion(bundle, manifest.version, version);
   return { version, launcher, [Symbol.asyncDispose]: () => rm(directory, { recursive: true, force: true }) };
 }
 
-/** @throws unless the text occurs exactly once */
-async function replaceIn(bundle: string, text: string, replacement: string): Promise<void> {
+/** Other constants may name the same release, and must stay. @throws unless the bundle declares its version exactly once */
+async function replaceVersion(bundle: string, present: string, next: string): Promise<void> {
+  const declaration = new RegExp(String.raw`(?<=\bversion(?:\$\d+)? = ")${RegExp.escape(present)}(?=")`, "g");
   let found = 0;
   for (const name of await readdir(bundle, { recursive: true })) {
     if (!name.endsWith(".js")) continue;
     const file = join(bundle, name);
     const code = await readFile(file, "utf8");
-    if (!code.includes(text)) continue;
-    found += code.split(text).length - 1;
-    await writeFile(file, code.replace(text, replacement));
+    const count = code.match(declaration)?.length ?? 0;
+    if (count === 0) continue;
+    found += count;
+    await writeFile(file, code.replace(declaration, next));
   }
-  if (found !== 1) throw new Error(`the bundle has ${JSON.stringify(text)} ${found} times`);
+  if (found !== 1) throw new Error(`the bundle declares the version ${present} ${found} times`);
 }
