@@ -6,6 +6,7 @@ import { type ProblemEvidence, ProblemEvidenceSchema } from "#gen/api/blixard/v1
 import type { Span } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { EvidenceQuery } from "#model/log/log-query.ts";
+import { hideTokensInPath } from "#model/secret/path-tokens.ts";
 import { shortDuration } from "#view/time.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
 import type { ServerPorts } from "../../ports.ts";
@@ -86,7 +87,7 @@ export function describeRequest(span: Span): string {
   const status = textOf(span, "http.response.status_code");
   const outcome = status === "" ? (span.error ? "failed" : "ended") : `answered ${status}`;
   const duration = shortDuration(Number(span.endTimeUnixNano - span.startTimeUnixNano) / 1e6);
-  const request = method === "" || path === "" ? span.name : `${method} ${path}`;
+  const request = method === "" || path === "" ? span.name : `${method} ${hideTokensInPath(path)}`;
   return `${request} ${outcome} after ${duration}${span.statusMessage && `: ${span.statusMessage}`}`;
 }
 
