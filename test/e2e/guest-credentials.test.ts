@@ -74,7 +74,8 @@ test("credentials from .env are hidden in logs, telemetry, the output of apply, 
 
   const error = /cannot reach postgres:\/\/app:\*{11}@db\/app in production/;
   assert.match((await apply(WITH_MIGRATION)).text, error);
-  await waitFor("the problem", async () => error.test((await run("problems")).text));
+  await waitFor("the problem", async () => (await run("problems")).text.includes("cannot reach"));
+  assert.match(shown.at(-1) ?? "", error);
   const messages = (): string => chat.requests.map(({ body }) => body).join("\n");
   await waitFor("the message", () => messages().includes("cannot reach"), 180_000);
   await run("apply history");

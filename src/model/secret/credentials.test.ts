@@ -177,6 +177,7 @@ test("commands have credentials after options, also inside scripts, and only the
     console=ttyS0 db.password=«tuliptree» quiet
     mysqladmin ping -p$MYSQL_ROOT_PASSWORD --password="$(cat /run/secrets/db)"
     redis-cli -a "$REDIS_PASSWORD" ping
+    echo postgres://app:********@db/app
   `);
   for (const row of scripts) {
     assert.equal(hideCredentialsInText(plain(row)), hidden(row));

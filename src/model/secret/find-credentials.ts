@@ -57,7 +57,8 @@ function findInWholeUrl(value: string): readonly FoundCredential[] {
 }
 
 function isValue({ value }: FoundCredential): boolean {
-  return value !== "" && !REFERENCE.test(value);
+  // Answers quote lines of logs, whose stars must look as they do there.
+  return /[^*]/.test(value) && !REFERENCE.test(value);
 }
 
 function at(start: number, value: string): FoundCredential {
