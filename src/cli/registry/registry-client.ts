@@ -240,7 +240,7 @@ function refusal({ image, found }: Login, status: number, answer: string, cause?
   const reason = reasonIn(answer);
   return new BlixardError("DOWNLOAD_REFUSED", `${registry} refuses access to ${name}, or it does not exist${reason}`, {
     cause,
-    hint: `${hintFor(registry, found)}${found.isVariableInvalid === true ? ` ${INVALID_VARIABLE}` : ""}`,
+    hint: [hintFor(registry, found), ...(found.isVariableInvalid === true ? [INVALID_VARIABLE] : [])].join(" "),
   });
 }
 
