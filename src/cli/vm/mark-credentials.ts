@@ -2,13 +2,7 @@
 import { basename, dirname } from "node:path";
 import type { Environment } from "#config/paths.ts";
 import { hasReference } from "#model/applied.ts";
-import {
-  markableTextsOf,
-  markAt,
-  type MarkedSettings,
-  type WithMarks,
-  withMarks,
-} from "#model/secret/credential-marks.ts";
+import { markableTextsOf, type MarkedSettings, type WithMarks, marksAt } from "#model/secret/credential-marks.ts";
 import { credentialsOf, findInCommands, occurrencesOf } from "#model/secret/credentials.ts";
 import { findInVariable, type FoundCredential } from "#model/secret/find-credentials.ts";
 import { isOrdinary } from "#model/secret/ordinary-words.ts";
@@ -25,7 +19,7 @@ export interface Interpolation {
 const REFERENCE = /(?<!\$)\$\{(env|file):([^}]*)\}/g;
 const credentialsByEnvironment = new WeakMap<Environment, readonly string[]>();
 
-/** It leaves out what the cluster finds by itself, so most tables have no marks. */
+/** It leaves out what the cluster finds by itself, so most tables have no marks. @throws errors of `marksAt` */
 export function markCredentials(settings: MarkedSettings, interpolation: Interpolation): WithMarks {
   // A value can also have passed through another variable, or through an env file.
   const indirect = credentialsByEnvironment.getOrInsertComputed(interpolation.environment, distinctiveValuesOf);
@@ -48,7 +42,7 @@ export function markCredentials(settings: MarkedSettings, interpolation: Interpo
     const found = inCommands.get(key);
     return found === undefined ? !known.has(value) : !found.some((each) => each.start <= start && end <= each.end);
   });
-  return withMarks(needed.map(({ key, text, start, value }) => markAt(key, text, start, value)));
+  return marksAt(needed);
 }
 
 function distinctiveValuesOf(environment: Environment): readonly string[] {

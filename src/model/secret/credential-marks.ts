@@ -33,9 +33,33 @@ export function markableTextsOf(settings: MarkedSettings): ReadonlyMap<string, s
   return new Map([...commandTextsOf(settings), ...variables, ["userData", settings.userData ?? ""]]);
 }
 
-/** @param start is an index of the text, which counts some characters twice */
-export function markAt(key: string, text: string, start: number, value: string): CredentialMark {
+interface MarkedPlace {
+  readonly key: string;
+  readonly text: string;
+  /** An index of the text, which counts some characters twice. */
+  readonly start: number;
+  readonly value: string;
+}
+
+/** @throws BlixardError INVALID_ARGUMENT if a credential would stay without a mark */
+export function marksAt(places: readonly MarkedPlace[]): WithMarks {
+  const all = withMarks(places.map(markAt));
+  if (countOf(all) <= MAXIMUM_CREDENTIAL_MARKS) return all;
+  // Answers show only commands. In other texts, one mark is enough to hide a value in all output.
+  const isShown = ({ key }: MarkedPlace): boolean => key !== "userData" && !key.startsWith("environment.");
+  const byValue = new Map(places.filter((place) => !isShown(place)).map((place) => [place.value, place]));
+  const needed = withMarks([...places.filter(isShown), ...byValue.values()].map(markAt));
+  if (countOf(needed) <= MAXIMUM_CREDENTIAL_MARKS) return needed;
+  const message = `${countOf(needed)} places have a credential that only its source shows, and the limit is ${MAXIMUM_CREDENTIAL_MARKS}`;
+  throw invalid("environment", message, "Pass credentials in variables with names such as DB_PASSWORD, or as secrets.");
+}
+
+function markAt({ key, text, start, value }: MarkedPlace): CredentialMark {
   return { text: key, offset: Array.from(text.slice(0, start)).length, length: Array.from(value).length };
+}
+
+function countOf({ credentialMarks = [] }: WithMarks): number {
+  return credentialMarks.length;
 }
 
 /** Returns the marked values with their indexes. A mark whose text is missing or was lost stands for nothing. */
@@ -57,19 +81,20 @@ export function findMarked(settings: MarkedSettings) {
 /**
  * Returns the marks for settings that were merged from others, as by an update. A value stays marked in a text that is
  * unchanged, and in a changed one that still has it.
+ * @throws errors of `marksAt`
  */
 export function carryMarks(merged: MarkedSettings, ...sources: readonly MarkedSettings[]): WithMarks {
   const texts = markableTextsOf(merged);
-  const marks = sources.flatMap((source) => {
+  const places = sources.flatMap((source) => {
     const earlier = markableTextsOf(source);
     return findMarked(source).flatMap(({ key, value, start }) => {
       const own = texts.get(key);
-      if (own !== undefined && own === earlier.get(key)) return markAt(key, own, start, value);
+      if (own !== undefined && own === earlier.get(key)) return { key, text: own, start, value };
       const changed = [...texts].filter(([other, text]) => text !== earlier.get(other) && text.includes(value));
-      return changed.map(([other, text]) => markAt(other, text, text.indexOf(value), value));
+      return changed.map(([other, text]) => ({ key: other, text, start: text.indexOf(value), value }));
     });
   });
-  return withMarks(marks);
+  return marksAt(places);
 }
 
 /** Only further marks are worth an update. A file that has lost one, as an export has, changes nothing. */
@@ -88,7 +113,7 @@ export function withMarks(marks: readonly CredentialMark[]): WithMarks {
     marks.map(({ text, offset, length }) => [identityOf({ text, offset, length }), { text, offset, length }]),
   );
   const sorted = [...distinct.keys()].toSorted().flatMap((key) => distinct.get(key) ?? []);
-  return sorted.length === 0 ? {} : { credentialMarks: sorted.slice(0, MAXIMUM_CREDENTIAL_MARKS) };
+  return sorted.length === 0 ? {} : { credentialMarks: sorted };
 }
 
 /** @throws BlixardError INVALID_ARGUMENT */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { carryMarks, parseCredentialMarks } from "./credential-marks.ts";
+import { carryMarks, findMarked, MAXIMUM_CREDENTIAL_MARKS, parseCredentialMarks } from "./credential-marks.ts";
 import { credentialsOf, type CredentialSettings, hideCredentials, hideCredentialsInText } from "./credentials.ts";
 
 /** Each row has its credentials between « and ». */
@@ -35,6 +35,8 @@ test("variables have credentials by their names, by a place inside them, and by 
     DB_PASSWORD=«my.secret.key»
     DB_PASSWORD=«/tuliptree»
     PASSWORD_FOR_USER=«tuliptree»
+    PASSWORD_USER=«tulip7Tree9»
+    OMNIBUS_CONFIG=rails['db_password'] = "«tuliptree»"
     MAPS_KEY=«tuliptree»
     KEY=«tulip2027»
     VAULT_SECRET_ID=«0b0e7c2e-5a51-4c7d»
@@ -123,6 +125,17 @@ test("other variables have none", () => {
     URL=ssh://git@example.com:22/shop.git
     URL=https://example.com/webhooks/incoming-orders-production
     IMAGE=postgres:18@sha256:3f9a7c21d0b84e56
+    IMAGE=docker://postgres:18@sha256:3f9a7c21d0b84e56
+    KAFKA_CONTROLLER_QUORUM_VOTERS=1@kafka:9093,2@kafka2:9093
+    CONNECT_KEY_CONVERTER=org.apache.kafka.connect.storage.StringConverter
+    AUTH_SERVICE=auth.internal:50051
+    AUTH_LDAP_BIND_DN=cn=admin,dc=example,dc=org
+    SHIPPING_URL=http://shipping/rates/3f9a7c21d0b84e56
+    TIME_KEY=timestamp
+    PASSWORD_HASHING=argon2id
+    PASSWORD_USER=administrator
+    SECRET_PROJECT=shop-production
+    PWD=/workspace
     CONTACT=mailto:ada@example.com
     TITLE=Basic settings for the Token Service
     URL=postgres://app:${"$"}{secret:db-password}@db/app
@@ -144,6 +157,9 @@ test("commands have credentials after options, also inside scripts, and only the
     server -token «tuliptree» --api-key «rosebush»
     server --database postgres://postgres:«postgres»@postgres/postgres
     curl -fu ada:«tuliptree» http://localhost:8080/health
+    curl -uada:«tuliptree» -H X-Api-Key:«rosebush» http://localhost:8080/health
+    flower --basic-auth=ada:«tuliptree»
+    sqlcmd -Usa -P«tuliptree»
     env PGPASSWORD=«tuliptree» psql -h db
     mc alias set local http://files:9000 files «tuliptree»
     htpasswd -bc /etc/users ada «tuliptree»
@@ -170,6 +186,8 @@ test("commands have credentials after options, also inside scripts, and only the
     sh -c "redis-cli -a '«tuliptree»' ping | grep PONG"
     PGPASSWORD=«tuliptree» pg_isready -U app
     PGPASSWORD= pg_isready
+    python -c "connect(password=os.environ['DB_PASSWORD'])"
+    node -e "connect({ password: process.env.DB_PASSWORD })"
     curl -H "Authorization: Bearer «tuliptree»" -H 'X-Api-Key: «rosebush»' http://web/
     curl -d "{\"password\":\"«tuliptree»\"}" http://web/
     psql -c "ALTER USER app PASSWORD '«tuliptree»'"
@@ -239,6 +257,23 @@ test("a marked value is a credential, and an update keeps its mark only while th
     Array(129).fill(before.credentialMarks[0]),
   ])
     assert.throws(() => parseCredentialMarks(marks, "marks"), { code: "INVALID_ARGUMENT" });
+});
+
+test("a password is distinctive, also if the name of its variable ends like that of a database", () => {
+  assert.deepEqual(credentialsOf({ environment: ["PASSWORD_DB=tuliptree"] }).distinctive, ["tuliptree"]);
+});
+
+test("marks beyond their limit are left out only if others hide the same, and are refused otherwise", () => {
+  const marked = (command: readonly string[], environment: readonly string[]) => {
+    const source = { command: ["tuliptree"], credentialMarks: [{ text: "command.0", offset: 0, length: 9 }] };
+    const settings = { command: ["run", ...command], environment, readyCommand: "check tuliptree" };
+    return { ...settings, ...carryMarks(settings, source) };
+  };
+  const many = Array.from({ length: MAXIMUM_CREDENTIAL_MARKS }, (_, index) => `V${index}=a-tuliptree`);
+  assert.equal(hideCredentials(marked([], many)).readyCommand, "check (not shown)");
+  assert.deepEqual(findMarked(marked([], many)).at(-1)?.key, "readyCommand");
+  assert.equal(marked(many.slice(1), []).credentialMarks?.length, MAXIMUM_CREDENTIAL_MARKS);
+  assert.throws(() => marked(many, []), { code: "INVALID_ARGUMENT", message: /129 places.*limit is 128/ });
 });
 
 test("no text takes much longer to search than another one of its length", () => {

@@ -6,6 +6,7 @@ import { keyOfPair } from "../names.ts";
 import { forProgram } from "../program-names.ts";
 import { commandFields, commandTextsOf, mapCommandTexts, type WithCommands } from "../command-texts.ts";
 import { findMarked, type MarkedSettings } from "./credential-marks.ts";
+import { isCredential } from "./credential-names.ts";
 import { findInText, findInVariable, findInWords, type FoundCredential } from "./find-credentials.ts";
 import { LOST_VALUE } from "./lost-settings.ts";
 import { isOrdinary } from "./ordinary-words.ts";
@@ -140,7 +141,8 @@ function sortOut(
 function namesIn(variable: string): readonly string[] {
   const name = keyOfPair(variable);
   const value = variable.slice(name.length + 1);
-  const isName = /(?:user|name|db|database|schema|host|server|env)$/i.test(name) && /^[\w.-]+$/.test(value);
+  const mayBeName = /(?:user|name|db|database|schema|host|server|env)$/i.test(name) && /^[\w.-]+$/.test(value);
+  const isName = mayBeName && !isCredential(name, value);
   const [, scheme = "", user = "", place = ""] =
     /^([\w+:]{1,32}):\/\/([^:@/]*):\S*@([^?@]*)(?:\?|$)/.exec(value.slice(0, 2048)) ?? [];
   return [name, isName ? value : "", scheme, user, place];

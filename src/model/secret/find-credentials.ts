@@ -19,8 +19,12 @@ interface Word {
 
 /** A command can have a script, which can have another one. */
 const MAXIMUM_DEPTH = 3;
-/** A shell, a template or the cluster replaces these. */
-const REFERENCE = /^(?:\$[({]|\$(?:[A-Z_][A-Z\d_]*|[a-z_]*(?:pass|pw|secret|token|key)[a-z_]*|\d)$|`|\{\{)|\0/;
+/** A shell, a script, a template or the cluster replaces these. */
+const REFERENCE =
+  /^(?:\$[({]|\$(?:[A-Z_][A-Z\d_]*|[a-z_]*(?:pass|pw|secret|token|key)[a-z_]*|\d)$|`|\{\{|process\.env\b|os\.(?:environ|getenv)\b)|\0/;
+
+/** In `docker://postgres:18@sha256:…`, the name and the tag look like a user and a password. */
+const DIGEST = /^@sha\d+:/;
 
 /** The text is a line of a shell, a script, the value of a variable, or a file of settings. */
 export function findInText(text: string): readonly FoundCredential[] {
@@ -42,7 +46,7 @@ export function findInVariable(name: string, given: string): readonly FoundCrede
   const listed = whole.length === 0 ? [] : matchesOf(/([^,]+)/dg, value).filter((each) => looksInvented(each.value));
   const isLogin = /(?:auth|credentials?|creds|login)$/i.test(name);
   const login = isLogin ? matchesOf(/^[\w.@-]+[:/](?!\/)(\S+)$/dg, value) : [];
-  const inUrl = /hook|ping/i.test(name) && value.includes("://") ? findInPath(at(0, value)) : [];
+  const inUrl = /hook|(?<![a-z])ping/i.test(name) && value.includes("://") ? findInPath(at(0, value)) : [];
   const inside = [...[...listed, ...login, ...inUrl].filter(isValue), ...findInText(value)];
   return [...whole, ...(inside.length === 0 ? findInWholeUrl(value) : inside)];
 }
@@ -53,7 +57,7 @@ function findInWholeUrl(value: string): readonly FoundCredential[] {
     /^(?!https?:|wss?:)[\w+:]{1,32}:\/\/[^\s:/@[]*:(?!\d+[,; ]|\d+(?:\/\S*)?\?|\$[({])([^\n\0]+)@[^\s@]+$/dg,
     value,
   );
-  return found.filter((each) => !each.value.includes("://"));
+  return found.filter((each) => !each.value.includes("://") && !DIGEST.test(value.slice(each.end)));
 }
 
 function isValue({ value }: FoundCredential): boolean {
@@ -75,8 +79,8 @@ function matchesOf(pattern: RegExp, text: string, offset = 0): readonly FoundCre
 // --- Texts
 
 const PHRASES = [
-  // Go's driver for MySQL and others have no scheme. An image with a tag and a digest looks similar.
-  /(?<![\w:/.%-])(?!mailto:|sips?:|npm:)[\w.-]{1,64}:([^\s:@/"']{1,200})@(?!sha\d+:)(?:tcp\(|unix\(|[(/]|[\w.-]{1,253}[:/])/dg,
+  // Go's driver for MySQL and others have no scheme. An image with a digest, and a list of Kafka's voters, look similar.
+  /(?<![\w:/.%-])(?!mailto:|sips?:|npm:)[\w.-]{1,64}:(?!\d+,)([^\s:@/"']{1,200})@(?!sha\d+:)(?:tcp\(|unix\(|[(/]|[\w.-]{1,253}[:/])/dg,
   /\bjdbc:oracle:\w{1,8}:\w{1,64}\/([^\s@]{1,200})@/dg,
   /\b(?:Bearer|Basic|Token)(?: |%20)(?=[\w.~+/=-]{0,200}[\dA-Z=][\w.~+/=-]|[\w.~+/=-]{16})(?![A-Z]?[a-z]{1,15}\b(?![.~+/=-]))([\w.~+/=-]{6,})/dg,
   /\bAuthorization["']?[:=] ?["']?(?:Bearer|Basic|Token)(?: |%20)([\w.~+/=-]+)/dgi,
@@ -129,7 +133,7 @@ function findInUserInfo({ value: url, start }: FoundCredential, hasNoUsers: bool
   const colon = /^[^:/?#[]*:/.exec(url)?.[0].length;
   const authority = /^[^/?#]*/.exec(url)?.[0] ?? "";
   const end = authority.includes("@") ? authority.lastIndexOf("@") : url.indexOf("@");
-  if (end === -1) return [];
+  if (end === -1 || DIGEST.test(url.slice(end))) return [];
   if (colon !== undefined && colon <= end) {
     const isPort = end > authority.length ? /^\d+[/?#,;']/.test(url.slice(colon)) : /^\d+[,;']/.test(url.slice(colon));
     return isPort ? [] : [at(start + colon, url.slice(colon, end))];
@@ -144,7 +148,7 @@ function findInPath({ value, start }: FoundCredential): readonly FoundCredential
   return matchesOf(/(?<!\/)\/([\w:-]{16,})/dg, value, start).filter((part) => looksInvented(part.value));
 }
 
-const NAME = /(?<![\w.-])([\w.-]{1,100})\\?["']?[ \t]{0,16}(?:=>|=|:(?=[ \t"'\\]))[ \t]{0,16}/g;
+const NAME = /(?<![\w.-])([\w.-]{1,100})\\?["']?\]?[ \t]{0,16}(?:=>|=|:(?=[ \t"'\\]))[ \t]{0,16}/g;
 /** A comma or an ampersand ends a value only if another pair follows. */
 const VALUE =
   /\\"([^"\\\n]{0,4096})\\"|"((?:[^"\\\n]|\\.){0,4096})"|'([^'\n]{0,4096})'|((?:(?![,&][\w.-]{1,100}=|&&|[,}](?:\s|$))[^\s;"']){1,4096})/dy;
@@ -186,6 +190,7 @@ function searchWords(words: readonly Word[], depth: number, line?: string): read
   const options = SHORT_OPTIONS.filter(([program]) => names.some((name) => program.test(name)));
   const isMysql = names.some((name) => MYSQL.test(name));
   const hasLogins = names.some((name) => /^(?:curl|etcdctl|https?|xh)$/.test(name));
+  const isSqlServer = names.includes("sqlcmd");
   const mayEndWithPassword = names.some((name) => /^(?:htpasswd|mosquitto_passwd|rabbitmqctl|mc)$/.test(name));
   return words.map(({ text, offsetOf }, index) => {
     const before = words[index - 1]?.text ?? "";
@@ -198,7 +203,7 @@ function searchWords(words: readonly Word[], depth: number, line?: string): read
       (/^--?[\w.-]{2,100}$/.test(before) && !text.startsWith("--") && isArgumentOf(before, text)) ||
       options.some(([, option]) => option.test(before)) ||
       (mayEndWithPassword && LAST_ARGUMENTS.test(earlier()));
-    const own = isWhole ? [at(0, text)] : findInWord(text, before, { isMysql, hasLogins });
+    const own = isWhole ? [at(0, text)] : findInWord(text, before, { isMysql, isSqlServer, hasLogins });
     const isDone = isWhole || (line !== undefined && own.length > 0);
     const found = isDone ? own : [...own, ...searchInside(text, depth, line)];
     return found.map(({ value, start, end }) => ({ value, start: offsetOf(start), end: offsetOf(end - 1) + 1 }));
@@ -219,18 +224,23 @@ function isArgumentOf(option: string, text: string): boolean {
 
 interface Programs {
   readonly isMysql: boolean;
+  readonly isSqlServer: boolean;
   /** For other programs, `--user` is followed by a user and a group. */
   readonly hasLogins: boolean;
 }
 
-function findInWord(text: string, before: string, { isMysql, hasLogins }: Programs): readonly FoundCredential[] {
+function findInWord(text: string, before: string, programs: Programs): readonly FoundCredential[] {
+  const { isMysql, isSqlServer, hasLogins } = programs;
   const [pair = "", name = ""] = /^([\w.-]{1,100})=/.exec(text) ?? [];
   const value = text.slice(pair.length);
   // The value ends earlier in `password=x host=db`, and in the script of a shell.
   const hasMore = /[\s;&,][\w.-]{1,100}=/.test(value) || /^-[a-z]*c$/.test(before);
   if (name !== "" && !hasMore && namesCredential(name) && isCredential(name, value)) return [at(pair.length, value)];
-  if (/^(?:-[a-zA-Z]*u|-a|--(?:proxy-)?user|--auth)$/.test(before) || name === "--user")
-    return hasLogins ? matchesOf(/^[^:]+:(.+)$/dg, text) : [];
+  const isLogin = /^(?:-[a-zA-Z]*u|-a|--(?:proxy-)?user|--auth)$/.test(before) || /^(?:--user=|-u)/.test(text);
+  if ((isLogin && hasLogins) || /basic.?auth$/.test(name || before)) return matchesOf(/^[^:]+:(.+)$/dg, text);
+  if (/^(?:-H|--header)$/.test(before))
+    return matchesOf(/^[\w-]+:(\S+)$/dg, text).filter((each) => isCredential(text.slice(0, each.start), each.value));
+  if (isSqlServer && text.startsWith("-P")) return matchesOf(/^-P(.+)$/dg, text);
   // Redis gives a user a password with `--user NAME on >PASSWORD`.
   if (before === "on") return matchesOf(/^>([^/>&].*)$/dg, text);
   if (!text.startsWith("-p")) return [];
