@@ -1,5 +1,5 @@
 /** Checks and limits every field of a request to the guardian. */
-import { MAXIMUM_WORDS } from "#model/secret/word-search.ts";
+import { MAXIMUM_WORDS_BYTES } from "#model/secret/word-search.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { GuestLease, NodeLease, WitnessedNode } from "#model/cluster/guest-lease.ts";
 import type { Jail } from "#process/spawn.ts";
@@ -121,7 +121,7 @@ function parseGuestCommand(value: JsonObject): GuestCommand {
     limits: value["limits"] === undefined ? undefined : parseLimits(value["limits"]),
     ...(value["secrets"] !== undefined && { secrets: asTexts(asObject(value["secrets"], "secrets"), "secrets") }),
     ...(value["hiddenWords"] !== undefined && {
-      hiddenWords: asList(value["hiddenWords"], "hiddenWords", MAXIMUM_WORDS).map((word) =>
+      hiddenWords: asList(value["hiddenWords"], "hiddenWords", MAXIMUM_WORDS_BYTES).map((word) =>
         asText(word, "hiddenWords"),
       ),
     }),

@@ -5,6 +5,7 @@ import { test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { maskConsole } from "#guardian/mask-output.ts";
 import { namesSecret } from "#model/secret/vm-secrets.ts";
+import { MAXIMUM_VARIABLES } from "#model/vm/vm-field-kinds.ts";
 import { parseVmSpec, type VmSpecInput } from "#model/vm/vm-spec.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { hiddenValuesOf, maskOf } from "./hidden-values.ts";
@@ -66,6 +67,25 @@ test("a short secret, the password inside a secret, and one in compressed user d
   const guest = guestWith({ userData }, { PIN: "abc", URL: "db://app:tuliptree@db", BINARY: "a\0" });
   await expectStars(guest, "abc: password=«abc», «tuliptree», «rosebush»");
   assert.ok(!hiddenValuesOf(guest).words.join().includes("\0"), "a guardian refuses a text with a zero");
+});
+
+test("each variable of a VM can have a password of its own", () => {
+  const kinds = [
+    (id: string) => `tulip"tree@${id}`,
+    (id: string) => `p${id}`,
+    (id: string) => `${"long".repeat(7)}${id}`,
+  ];
+  for (const passwordOf of kinds) {
+    const passwords = Array.from({ length: MAXIMUM_VARIABLES / 2 }, (_, index) => passwordOf(String(1000 + index)));
+    // A password that is also the name of a user is an ordinary word.
+    const others = passwords.map((password, index) =>
+      password.startsWith("long") ? `A${index}_USER=${password}` : `A${index}_TOKEN=${password.replace("1", "2")}`,
+    );
+    const environment = [...others, ...passwords.map((password, index) => `B${index}_PASSWORD=${password}`)];
+    const mask = maskOf(guestWith({ environment }));
+    for (const form of passwords.flatMap((password) => [password, encodeURIComponent(password)]))
+      assert.equal(mask.applyToText(`password=${form}`), `password=${"*".repeat(form.length)}`);
+  }
 });
 
 test("no guest gets the values that are only there to be hidden", () => {

@@ -7,7 +7,7 @@ import { findInVariable } from "#model/secret/find-credentials.ts";
 import { isOrdinary } from "#model/secret/ordinary-words.ts";
 import { LONGEST_PIECE_BYTES, SecretMask } from "#model/secret/secret-mask.ts";
 import { keyOfHiddenValue, type SecretValues } from "#model/secret/vm-secrets.ts";
-import { LONGEST_WORD_BYTES, MAXIMUM_WORDS } from "#model/secret/word-search.ts";
+import { LONGEST_WORD_BYTES, MAXIMUM_WORDS_BYTES } from "#model/secret/word-search.ts";
 import { isCompressed, MAXIMUM_UNPACKED_USER_DATA_BYTES } from "#model/vm/cloud-init.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
 
@@ -26,7 +26,6 @@ export interface GuestSettings {
 
 /** With the secrets, the values must fit into one request to the guardian. */
 const MAXIMUM_FURTHER_BYTES = 96 * 1024;
-const MAXIMUM_FURTHER_VALUES = 448;
 /** A larger secret is a file, whose lines are hidden as they are. */
 const LARGEST_SEARCHED_SECRET_BYTES = 16 * 1024;
 
@@ -42,15 +41,31 @@ export function hiddenValuesOf({ vmName, spec, secrets = {} }: GuestSettings): H
   const settings = { ...spec, userData: unpacked(spec.userData) };
   const { distinctive, ordinary } = credentialsOf(settings, { names: [vmName, ...programNamesOf(spec)], values });
   const forms = new Set(distinctive.flatMap(otherFormsOf));
-  const words = [...ordinary, ...ordinary.flatMap(otherFormsOf), ...forms.values().filter((form) => isOrdinary(form))];
+  const allWords = [
+    ...ordinary,
+    ...ordinary.flatMap(otherFormsOf),
+    ...forms.values().filter((form) => isOrdinary(form)),
+  ];
+  const searchable = allWords.filter((word) => Buffer.byteLength(word) <= LONGEST_WORD_BYTES && !word.includes("\0"));
+  const words = takeBytes(shortestFirst(searchable), MAXIMUM_WORDS_BYTES);
+  // A word beyond the limits is hidden everywhere, because stars in a log are better than a password.
+  const plain = shortestFirst([...distinctive, ...new Set(allWords).difference(new Set(words))]);
+  const encoded = shortestFirst([...forms].filter((form) => !isOrdinary(form)));
+  const further = takeBytes([...plain, ...encoded], MAXIMUM_FURTHER_BYTES).map(
+    (value, index) => [keyOfHiddenValue(index), Buffer.from(value)] as const,
+  );
+  return { values: { ...secrets, ...Object.fromEntries(further) }, words };
+}
+
+/** A long key must not displace a password. */
+function shortestFirst(texts: readonly string[]): readonly string[] {
+  return texts.toSorted((one, other) => one.length - other.length);
+}
+
+/** Returns the first distinct texts that fit. */
+function takeBytes(texts: readonly string[], maximumBytes: number): readonly string[] {
   let bytes = 0;
-  const further = [...new Set([...distinctive, ...forms.values().filter((form) => !isOrdinary(form))])]
-    .slice(0, MAXIMUM_FURTHER_VALUES)
-    .map((value, index) => [keyOfHiddenValue(index), Buffer.from(value)] as const)
-    .toSorted(([, one], [, other]) => one.length - other.length)
-    .filter(([, value]) => (bytes += value.length) <= MAXIMUM_FURTHER_BYTES);
-  const shortWords = new Set(words.filter((word) => word.length <= LONGEST_WORD_BYTES && !word.includes("\0")));
-  return { values: { ...secrets, ...Object.fromEntries(further) }, words: [...shortWords].slice(0, MAXIMUM_WORDS) };
+  return [...new Set(texts)].filter((text) => (bytes += Buffer.byteLength(text)) <= maximumBytes);
 }
 
 export function maskOf(settings: GuestSettings): SecretMask {

@@ -8,9 +8,10 @@ import { PieceSearch } from "./piece-search.ts";
 import type { SecretValues } from "./vm-secrets.ts";
 import { WordSearch } from "./word-search.ts";
 
-/** These two limit the memory of a search. */
 export const LONGEST_PIECE_BYTES = 200;
-const MAXIMUM_PIECES = 512;
+const MAXIMUM_PIECES_OF_VALUE = 512;
+/** This limits the memory of a search. The first pieces of all secrets and credentials of a VM fit in. */
+const MAXIMUM_PIECES_BYTES = 128 * 1024;
 const STEP_BYTES = 64 * 1024;
 
 export class SecretMask {
@@ -25,10 +26,12 @@ export class SecretMask {
     if (words.length > 0) this.#words = new WordSearch(words.map((word) => Buffer.from(word).toString("latin1")));
     // The first pieces of all values come first, so that a long file does not displace a password.
     const ranked = Object.values(values)
-      .flatMap((value) => [...piecesOf(value).take(MAXIMUM_PIECES).toArray().entries()])
+      .flatMap((value) => [...piecesOf(value).take(MAXIMUM_PIECES_OF_VALUE).toArray().entries()])
       .toSorted(([one], [other]) => one - other);
-    const distinct = [...new Set(ranked.map(([, piece]) => piece))];
-    const pieces = distinct.slice(0, MAXIMUM_PIECES).map((piece) => Buffer.from(piece, "latin1"));
+    let bytes = 0;
+    const pieces = [...new Set(ranked.map(([, piece]) => piece))]
+      .filter(({ length }) => (bytes += length) <= MAXIMUM_PIECES_BYTES)
+      .map((piece) => Buffer.from(piece, "latin1"));
     this.#search = pieces.length === 0 ? undefined : new PieceSearch(pieces);
   }
 

@@ -1,9 +1,10 @@
 /**
  * Finds ordinary words where they stand as a password: `postgres://app:postgres@db`, `password=postgres`. A place begins
- * with a fixed text and the words are few and short, so the time for a byte is bounded. Pure.
+ * with a fixed text and the words are short together, so the time for a byte is bounded. Pure.
  */
 
-export const MAXIMUM_WORDS = 32;
+/** This is enough for a short word in each variable of a VM. */
+export const MAXIMUM_WORDS_BYTES = 4096;
 export const LONGEST_WORD_BYTES = 64;
 
 const NAME = String.raw`pass(?:w(?:or)?d|phrase)?|pwd?|secret|token|auth|(?:api|app|access|secret|private|master)[_-]?key`;
@@ -21,10 +22,12 @@ export class WordSearch {
   readonly #words: readonly string[];
   readonly #pattern: RegExp;
 
-  /** Each character of the words, and of the texts that are searched, stands for one byte. */
+  /**
+   * Each character of the words, and of the texts that are searched, stands for one byte.
+   * @param words are within the limits above
+   */
   constructor(words: readonly string[]) {
-    const usable = words.filter(({ length }) => length > 0 && length <= LONGEST_WORD_BYTES).slice(0, MAXIMUM_WORDS);
-    this.#words = usable.toSorted((one, other) => other.length - one.length);
+    this.#words = words.filter((word) => word !== "").toSorted((one, other) => other.length - one.length);
     const any = this.#words.map((word) => word.replaceAll(/\W/g, escape)).join("|") || "(?!)";
     this.#pattern = new RegExp(`:(${any})@|(?i:${BEFORE})(${any})`, "dg");
   }
