@@ -3,6 +3,8 @@ import { type Image as ImageMessage, ImageFileSchema, ImageSchema } from "#gen/a
 import { TemplateSchema } from "#gen/api/blixard/v1/template_pb.ts";
 import type { ImageFile, ImageManifest, SavedGuest } from "#model/image/image.ts";
 import { SHARED } from "#model/project.ts";
+import { hideCredentials } from "#model/secret/credentials.ts";
+import type { VmSpec } from "#model/vm/vm.ts";
 import { diskFirmwareCodec, diskFormatCodec, imageFileRoleCodec } from "./enum-codec.ts";
 import { mapModel } from "./mapping.ts";
 import { savedMachineMapping } from "./template-codec.ts";
@@ -22,7 +24,8 @@ const shownImageToMessage = mapModel<ReturnType<typeof show>>().oneWayTo(ImageSc
 });
 
 const shownTemplateToMessage = mapModel<ReturnType<typeof show> & SavedGuest>().oneWayTo(TemplateSchema, {
-  spec: { toWire: vmSpecToReply },
+  // The reply lacks the variables, so nobody could tell later that a command repeats one of their passwords.
+  spec: { toWire: (spec: VmSpec) => vmSpecToReply(hideCredentials(spec)) },
   machine: savedMachineMapping,
   bootDuration: { property: "bootMs" },
 });

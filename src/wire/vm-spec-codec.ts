@@ -56,9 +56,14 @@ function writeFields(
   }
 }
 
-/** Omits what may contain secrets, because viewers can read responses. */
+const replies = new WeakMap<VmSpec, VmSpecMessage>();
+
+/**
+ * Omits what may contain secrets, because viewers can read responses. All answers share the message, so that its commands
+ * are searched for credentials only once. Never change it.
+ */
 export function vmSpecToReply(spec: VmSpec): VmSpecMessage {
-  return vmSpecToMessage(withoutSecrets(spec));
+  return replies.getOrInsertComputed(spec, () => vmSpecToMessage(withoutSecrets(spec)));
 }
 
 export function vmSpecFromMessage(message: VmSpecMessage): VmSpec {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { mock, test } from "node:test";
 import {
   clone,
   create,
@@ -11,6 +11,8 @@ import {
 } from "@bufbuild/protobuf";
 import { ExportResponseSchema } from "#gen/api/blixard/v1/apply_pb.ts";
 import { ErrorDetailSchema } from "#gen/api/blixard/v1/common_pb.ts";
+import { ImageSchema } from "#gen/api/blixard/v1/image_pb.ts";
+import { TemplateSchema } from "#gen/api/blixard/v1/template_pb.ts";
 import { ReadLogsResponseSchema } from "#gen/api/blixard/v1/log_pb.ts";
 import { type Vm, VmSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { digestOf } from "#control/secret/shown-texts.ts";
@@ -18,6 +20,10 @@ import { type Principal, userRoles } from "#model/access/principal.ts";
 import type { PrivateValues } from "#store/cache/project-directory.ts";
 import { methodsOfUsers } from "#test/support/every-call.ts";
 import { type Audience, audienceOf } from "#wire/hidden-values.ts";
+import { parseVmSpec } from "#model/vm/vm-spec.ts";
+import { anImage, aSavedMachine } from "#test/support/store-fixtures.ts";
+import { templateToMessage } from "#wire/image-message.ts";
+import { vmSpecToReply } from "#wire/vm-spec-codec.ts";
 import { hideDetails, type Reader } from "./hide-details.ts";
 
 const NOTHING_PRIVATE: PrivateValues = { readVariables: () => [], sources: undefined };
@@ -126,6 +132,38 @@ test("the example of a URL in a hint stays", () => {
     ),
     detail,
   );
+});
+
+test("the source of an image keeps the tag before its digest", () => {
+  const image = create(ImageSchema, { source: { disk: `docker://postgres:18@sha256:${"ab".repeat(32)}` } });
+  assert.deepEqual(
+    hideDetails(
+      ImageSchema,
+      image,
+      readerFor(owner, () => undefined),
+    ),
+    image,
+  );
+});
+
+test("a template hides the password of a variable that its command repeats", () => {
+  const spec = parseVmSpec({ image: "app", environment: ["DB_PASSWORD=tuliptree"], command: ["serve", "tuliptree"] });
+  const template = templateToMessage(anImage(), { machine: aSavedMachine(), bootMs: 1, fromImage: false, spec }, []);
+  const shown = hideDetails(
+    TemplateSchema,
+    template,
+    readerFor(owner, () => undefined),
+  );
+  assert.deepEqual(shown.spec?.command, ["serve", "(not shown)"]);
+});
+
+test("the commands of a VM are searched once, however many answers have them", () => {
+  const spec = parseVmSpec({ image: "app", command: ["serve"] });
+  const readVariables = mock.fn(() => []);
+  const reader = readerFor(owner, () => ({ readVariables, sources: undefined }));
+  for (let answer = 0; answer < 3; answer++)
+    hideDetails(VmSchema, create(VmSchema, { id: "a", spec: vmSpecToReply(spec) }), reader);
+  assert.equal(readVariables.mock.callCount(), 1);
 });
 
 test("a member of a deleted group shows no command, because nobody knows which texts came from references", () => {

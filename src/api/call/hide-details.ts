@@ -43,7 +43,7 @@ import { withNames } from "#model/access/node-names.ts";
 import { hasRight, hasRole, type Principal } from "#model/access/principal.ts";
 import type { ValueSources } from "#model/applied.ts";
 import { HIDDEN_CREDENTIAL, hideCredentialsInText } from "#model/secret/credentials.ts";
-import { commandTextsOf, mapCommandTexts } from "#model/command-texts.ts";
+import { mapCommandTexts } from "#model/command-texts.ts";
 import { audienceOf } from "#wire/hidden-values.ts";
 import type { ProjectDirectory } from "./call-project.ts";
 import type { Call } from "./call.ts";
@@ -166,12 +166,11 @@ function enter(schema: DescMessage, message: Fields, outer: Place): Place {
   return ownsVms ? { ...place, holderId: (message as Partial<ObjectOf>).metadata?.id } : place;
 }
 
-/** The search for credentials is slow, and a watch sends the same settings from the cache again and again. */
+/** The search for credentials is slow, and lists and watches send the same settings again and again. */
 const shownSettings = new WeakMap<VmSpec, { readonly sources: ValueSources | undefined; readonly shown: VmSpec }>();
 
 function hideInSettings(spec: VmSpec, { directory, holderId }: Place): VmSpec {
-  if (commandTextsOf(spec).size === 0 || holderId === undefined || directory === undefined)
-    return hideCommands(spec, undefined);
+  if (holderId === undefined || directory === undefined) return hideCommands(spec, undefined);
   const stored = directory.privateValuesOf(holderId);
   // After a deletion, nobody knows any more which texts came from references.
   if (stored === undefined) return mapCommandTexts(hideCommands(spec, undefined), (text) => text && HIDDEN_CREDENTIAL);
@@ -180,7 +179,7 @@ function hideInSettings(spec: VmSpec, { directory, holderId }: Place): VmSpec {
   if (known !== undefined && known.sources === sources) return known.shown;
   // Most answers are built without the variables, whose passwords a command may repeat.
   const environment = spec.environment.length > 0 ? spec.environment : [...stored.readVariables()];
-  const shown = hideCommands({ ...spec, environment }, sources);
+  const shown = { ...hideCommands({ ...spec, environment }, sources), environment: spec.environment };
   shownSettings.set(spec, { sources, shown });
   return shown;
 }
