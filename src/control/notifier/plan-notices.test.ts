@@ -174,3 +174,16 @@ describe("notices", () => {
     assert.deepEqual(noticesOf([{ from: 0, startTime: at(86_400) }]), ["0 opened a"]);
   });
 });
+
+test("a notice hides the password of a URL that the guest's node did not know", () => {
+  const line = "cannot reach postgres://app:tuliptree@db/app";
+  const fields = { id: "a", severity: ProblemSeverity.FAILURE, startTime: at(0) };
+  const { record } = planNotices(create(NotificationsRecordSchema), {
+    notifier: create(NotifierSchema, { metadata: { name: "ops", project: "shop" }, spec: {} }) as StoredNotifier,
+    problems: [create(ProblemSchema, { ...fields, reason: line, evidence: { logLine: line } })],
+    nowMs: START_MS + 600_000,
+    newId: () => "1",
+  });
+  const shown = "cannot reach postgres://app:(not shown)@db/app";
+  assert.partialDeepStrictEqual(record.waiting[0]?.problem, { reason: shown, evidence: { logLine: shown } });
+});

@@ -16,6 +16,7 @@ import { notifierLimits } from "#model/notifier.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { grace } from "../problems/finding.ts";
 import { isOpen, subjectText } from "../problems/list-problems.ts";
+import { hideInUrls } from "../secret/shown-texts.ts";
 import { hasRoom } from "./shares.ts";
 
 const noticeTiming = {
@@ -101,7 +102,8 @@ export function planNotices(record: NotificationsRecord, request: NoticeRequest)
 }
 
 function openingNotice(problem: Problem, id: string, nowMs: number): Notice {
-  const short = (text: string): string => text.slice(0, MAXIMUM_TEXT).toWellFormed();
+  // A guest may print a URL whose password its node does not know, such as one from its image.
+  const short = (text: string): string => hideInUrls(text).slice(0, MAXIMUM_TEXT).toWellFormed();
   const { title, reason, response, advice, evidence } = problem;
   return create(NoticeSchema, {
     id,
