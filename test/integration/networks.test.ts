@@ -379,6 +379,7 @@ ok       port     a program in db accepts connections at port 5432
     await run("db", "node-2", {
       checks: [{ serviceId, serviceName: "data", isPassing: false, message: "connection refused", timeMs: 0 }],
     });
+    assert.match(await succeed("service get data"), /no program listens at port 5432, or only at 127\.0\.0\.1/);
     await succeed("vm create alone --image demo --publish 9090:5432");
     await run("alone", "node-1");
     const ways = ["http://data.test --resolve 10.0.0.1", "web-1 data:80", "outside data:8080", "web-1 db:5432"];

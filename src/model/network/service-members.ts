@@ -8,6 +8,7 @@ import { selects } from "./plan-connection.ts";
 import { PUBLISHER_LABEL } from "./publication.ts";
 
 export const NOT_CHECKED_YET = "its check has not run yet";
+export const CONNECTION_REFUSED = "connection refused";
 /** The service of a group selects its members by this label, whose value is the group's ID. No user can set it. */
 export const GROUP_LABEL = ":group";
 const NOT_READY = "it is ";
@@ -126,5 +127,8 @@ export function whyNotServing(service: Pick<NetworkService, "id" | "selector" | 
   const { state, checks } = vm.status;
   if (!health.isReady) return NOT_READY + (state === "running" || state === "migrating" ? "about to stop" : state);
   const result = checks?.find(({ serviceId }) => serviceId === service.id);
-  return result === undefined ? NOT_CHECKED_YET : `its check fails: ${result.message}`;
+  if (result === undefined) return NOT_CHECKED_YET;
+  const isRefused = result.message === CONNECTION_REFUSED && service.check !== undefined;
+  const cause = isRefused ? ` (no program listens at port ${service.check.port}, or only at 127.0.0.1)` : "";
+  return `its check fails: ${result.message}${cause}`;
 }

@@ -13,6 +13,7 @@ import {
   type NetworkService,
   timeoutOfCheck,
 } from "#model/network/network.ts";
+import { CONNECTION_REFUSED } from "#model/network/service-members.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import { RUNTIME_SOCKET_LINE } from "../haproxy/haproxy-program.ts";
 import { HEADER_LIMIT_LINES } from "../haproxy/header-limits.ts";
@@ -175,7 +176,7 @@ export function judgeRun(run: CheckRun, row: StatisticsRow, nowMs: number): Chec
 function describeFailure(result: string, { last_chk: detail = "", check_code: code, pxname }: StatisticsRow): string {
   if (result === "L7STS") return `status ${Number(code)}`;
   if (result === "L6RSP") return "the TLS handshake has failed";
-  if (result === "L4CON" && detail.includes("Connection refused")) return "connection refused";
+  if (result === "L4CON" && detail.includes("Connection refused")) return CONNECTION_REFUSED;
   if (detail.includes("reset by peer")) return "connection closed without an answer";
   if (result !== "L7RSP") return "the VM cannot be reached";
   if (pxname === "http") return "the answer is not valid HTTP";
