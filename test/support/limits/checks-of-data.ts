@@ -1,7 +1,10 @@
 /** The limits of images, volumes and users. Gigabytes take too long to send, so the rule that judges them is asked directly. */
+import { messageWithHint } from "#base/errors.ts";
 import { MAXIMUM_FILE_BYTES, parseImageHeader } from "#image/image-header.ts";
 import { accessLimits } from "#model/access/access.ts";
 import { MAXIMUM_LAYERS, parseContainerConfig } from "#model/image/oci-image.ts";
+import { MAXIMUM_EARLIER_VERSIONS } from "#model/image/image-versions.ts";
+import { anImage } from "../store-fixtures.ts";
 import { type Attempt, type Boundary, type Checks, times } from "./boundary.ts";
 import { call, command, rule } from "./ways-in.ts";
 
@@ -67,6 +70,25 @@ export const checksOfData: Checks = {
       }),
     },
     { file: "src/image/layers/convert-layers", title: "an image may have as many files as its limit says" },
+  ],
+  "earlier versions of an image": [
+    {
+      what: "versions",
+      limit: MAXIMUM_EARLIER_VERSIONS,
+      ways: {
+        async "the store"({ api }, count) {
+          const name = `app-${count}`;
+          for (let version = 0; version <= count; version++) {
+            const digest = `sha256:${String(version).padStart(64, "0")}`;
+            const image = anImage({ name, digest, operationId: `${name}-${version}` });
+            const writing = api.manifests.create(image, { allowsNewVersion: true });
+            const refusal = await writing.then(() => undefined, messageWithHint);
+            if (refusal !== undefined) return refusal;
+          }
+          return undefined;
+        },
+      },
+    },
   ],
   "the `source` of a volume": [announced("files", /64 GiB/)],
 };

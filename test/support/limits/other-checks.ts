@@ -20,9 +20,6 @@ export const otherChecks: Checks = {
     { untested: "The kernel enforces it. The test of the jail shows that the limit is set, without reaching it." },
   ],
   "memory of a template": [{ untested: "It needs a guest with that much memory." }],
-  "earlier versions of an image": [
-    { untested: "A version stays only while a VM has it, so each needs an import and a VM." },
-  ],
   "time of a deleted item in the trash": [REFUSES_NOTHING],
   "older disks of a VM": [
     { file: "src/disks/rules/disk-set", title: "of many older sets, the first four and the last four stay" },
