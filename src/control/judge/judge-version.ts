@@ -11,7 +11,7 @@
 import { isPassing } from "#base/errors.ts";
 import { formatDuration } from "#base/quantity.ts";
 import { failsCheck, PROVING_MS, STEADY_MS } from "#model/network/serving.ts";
-import { failuresOf, PROGRAM_LOOP, programFailuresOf } from "#model/vm/crash-loop.ts";
+import { COLD_START_EXITS, failuresOf, PROGRAM_LOOP, programFailuresOf } from "#model/vm/crash-loop.ts";
 import { describeExit, type VmExit } from "#model/vm/vm-exit.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { type Comparison, judgeRequests } from "./judge-requests.ts";
@@ -39,8 +39,6 @@ export interface Trial {
 }
 
 export const DEFAULT_DEADLINE_MS = 600_000;
-/** A first version often starts together with its database, and there is nothing to which it could go back. */
-const FIRST_VERSION_EXITS = 5;
 /** The guest starts a program again by itself, so one failure does not yet make its version bad. */
 const PROGRAM_FAILURES = 3;
 /** In a loop, the guest waits for half of this before it starts a program again. */
@@ -97,7 +95,7 @@ function findExit({ subject, fresh, old, hasFallback }: Trial): Reason | undefin
   for (const member of fresh) {
     const { vm } = member;
     const exits = newFailuresOf(vm);
-    const getsAnotherTry = !hasFallback && exits.length < FIRST_VERSION_EXITS && vm.status.completion === undefined;
+    const getsAnotherTry = !hasFallback && exits.length < COLD_START_EXITS && vm.status.completion === undefined;
     const exit = (getsAnotherTry ? undefined : exits[0]) ?? findFailedStart(vm, old);
     if (exit === undefined) continue;
     const where = subject === undefined ? "" : `${subject} ended on ${nameOfMember(member)}: `;

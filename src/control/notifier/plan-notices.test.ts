@@ -133,7 +133,7 @@ describe("notices", () => {
       { id: "silent", subject, from: 0, to: 100 },
       { id: "dead", subject, from: 100, to: 200 },
     ]);
-    assert.deepEqual(notices, ["10 opened silent", "110 opened dead", "200 ended silent", "210 ended dead"]);
+    assert.deepEqual(notices, ["10 opened silent", "110 opened dead", "210 ended silent", "210 ended dead"]);
   });
 
   test("a consequence is reported to a notifier that does not see its cause", () => {

@@ -12,7 +12,7 @@ import { isInFuture } from "#base/clock.ts";
 import { type Problem, ProblemSchema, ProblemSeverity } from "#gen/api/blixard/v1/problem_pb.ts";
 import { type Notice, NoticeSchema, type NotificationsRecord } from "#gen/store/blixard/store/v1/notifier_pb.ts";
 import type { StoredNotifier } from "#kinds/declared/notifier.ts";
-import { notifierLimits } from "#model/notifier.ts";
+import { formatOf, notifierLimits } from "#model/notifier.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { grace } from "../problems/finding.ts";
 import { isOpen, subjectText } from "../problems/list-problems.ts";
@@ -74,11 +74,18 @@ export function planNotices(record: NotificationsRecord, request: NoticeRequest)
     if (history.some(isOpen)) continue;
     // The record of a problem vanishes with its project.
     const endMs = history.length === 0 ? undefined : lastEndMs(history);
-    if (endMs !== undefined && open.some((other) => hasReplaced(other, earlier.problem, endMs))) continue;
-    // Its first message has said that it is over.
-    if (earlier.problem?.kind !== "cluster_down") {
+    const successors =
+      endMs === undefined ? [] : request.problems.filter((other) => hasReplaced(other, earlier.problem));
+    if (successors.some(isOpen)) continue;
+    // People need no second end with the same words, but programs pair the messages by their IDs.
+    const isTwin = (other: Problem) =>
+      other.id !== id && other.title === earlier.problem?.title && opened.has(other.id);
+    const endsWithTwin = formatOf(notifier.spec) !== "webhook" && successors.some(isTwin);
+    // The first message about a downtime has said that it is over.
+    if (earlier.problem?.kind !== "cluster_down" && !endsWithTwin) {
       const end = endedProblem(earlier, endMs ?? nowMs);
-      if (!isDue(end, endMs === undefined ? 0 : quietMs(history.filter(standsAlone)) - ageMs(endMs, nowMs))) continue;
+      const awayMs = endMs === undefined ? Infinity : ageMs(lastEndMs([...history, ...successors]), nowMs);
+      if (!isDue(end, quietMs(history.filter(standsAlone)) - awayMs)) continue;
       waiting.push(create(NoticeSchema, { id: newId(), time: end.endTime, problem: end, openedId: earlier.id }));
     }
     opened.delete(id);
@@ -130,16 +137,16 @@ function withoutDetails({ problem, ...notice }: Notice): Notice {
   return { ...notice, problem: { ...rest, reason: "", response: "", advice: "" } };
 }
 
-/** A silent daemon is not "resolved" when its machine dies. Its end is reported with that of the later failure. */
-function hasReplaced(
-  { severity, project, subject, startTime }: Problem,
-  ended: Problem | undefined,
-  endMs: number,
-): boolean {
+/**
+ * A silent daemon is not "resolved" when its machine dies, and a failed apply is not when the next one fails too. Such an
+ * end is reported with that of the later failure.
+ */
+function hasReplaced(later: Problem, ended: Problem | undefined): boolean {
+  const { severity, project, subject, startTime, title } = later;
   if (severity !== ProblemSeverity.FAILURE || !subject?.name || project !== ended?.project) return false;
-  const startMs = timeFromMessage(startTime);
-  const isAtThatTime = startMs >= timeFromMessage(ended.startTime) && startMs <= endMs + noticeTiming.endMs;
-  return isAtThatTime && subjectText({ subject }) === subjectText(ended);
+  if (timeFromMessage(startTime) < timeFromMessage(ended.startTime)) return false;
+  // Each apply is a subject of its own, and only the title names its file.
+  return subject.kind === "apply" ? title === ended.title : subjectText(later) === subjectText(ended);
 }
 
 /** A notifier could report its own failure only when that is over. The others report it. */

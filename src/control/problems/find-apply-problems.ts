@@ -76,6 +76,7 @@ function ofApply({ view }: Survey, record: FailedApply): Finding {
     traceId: apply.created?.trace?.traceId,
     sinceMs: timeFromMessage(failure.time),
     graceMs: grace.certainMs,
+    isContained: hasEnded(apply) && apply.firstChangeBack !== undefined,
     evidence: evidenceQueryOf(view, identity.project, failure),
     storedEvidence: record.evidence,
   };

@@ -11,7 +11,7 @@ import { LEASE_TTL_MS } from "#model/cluster/lease-timing.ts";
 import type { Node } from "#model/cluster/node.ts";
 import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { type LeaderGap, SAVE_INTERVAL_MS } from "#model/measured-time.ts";
-import { isPlannedExit, type VmExit } from "#model/vm/vm-exit.ts";
+import { isEndOfMachine, isPlannedExit, type VmExit } from "#model/vm/vm-exit.ts";
 import { exitsOf } from "#model/vm/vm-history.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -98,11 +98,6 @@ function hasNoSurvivor(view: StoreView, { endTimeMs }: LeaderGap): boolean {
   const first = servers.filter((node) => (restartOf(node) ?? Infinity) < endTimeMs + RETURN_MS);
   const isSurvivor = (node: Node): boolean => isAnswering(node) && restartOf(node) === undefined;
   return 2 * first.length > servers.length && !servers.some(isSurvivor);
-}
-
-/** The guest has ended with its machine, and nobody has shut that down. */
-function isEndOfMachine({ cause }: VmExit): boolean {
-  return cause === "host_rebooted" || cause === "guardian_lost";
 }
 
 function exitsSince({ startTimeMs }: LeaderGap, { status }: Vm): readonly VmExit[] {

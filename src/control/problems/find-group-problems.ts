@@ -1,5 +1,5 @@
 /** Finds the problems of a group. Pure. */
-import type { Group } from "#gen/api/blixard/v1/group_pb.ts";
+import { type Group, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
 import { isWithinLast } from "#base/clock.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
 import {
@@ -10,7 +10,7 @@ import {
   servingMembersOf,
   servingText,
 } from "#kinds/declared/group/group-texts.ts";
-import { assignedOf, goodOf } from "#kinds/declared/group/versions.ts";
+import { assignedOf, goodOf, isInProgress, versionOf } from "#kinds/declared/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { describeCrashes } from "#model/vm/crash-loop.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
@@ -66,17 +66,22 @@ function findFailedRelease(group: ObjectOf<Group>): Finding | undefined {
   };
 }
 
-function findCrashLoop({ nowMs }: Survey, group: ObjectOf<Group>, members: readonly Vm[]): Finding | undefined {
+/** A new program may fail a few times until its database is ready. Its release decides whether that was too often. */
+function findCrashLoop(survey: Survey, group: ObjectOf<Group>, members: readonly Vm[]): Finding | undefined {
+  const identity = about(groupKind, group, "crash_loop");
   const loops = members.flatMap((vm) => {
-    const crashes = describeCrashes(vm, nowMs);
-    return crashes === undefined ? [] : { ...crashes, member: vm.intent.name, vm };
+    const version = versionOf(group, vm.intent.owner?.version ?? 0);
+    const provedTime = version?.release?.state === ReleaseState.SUCCEEDED ? version.release.stateTime : undefined;
+    const crashes = describeCrashes(vm, survey.nowMs, timeFromMessage(provedTime));
+    if (crashes === undefined || (isInProgress(version) && !survey.isOpen(identity))) return [];
+    return { ...crashes, member: vm.intent.name, vm };
   });
   const [first] = loops.toSorted((left, right) => (left.member < right.member ? -1 : 1));
   if (first === undefined) return undefined;
   const { name } = group.metadata;
   const who = loops.length === 1 ? "A member" : `${loops.length} members`;
   return {
-    ...about(groupKind, group, "crash_loop"),
+    ...identity,
     severity: "failure",
     title: first.isOfProgram
       ? `A program of group ${name} keeps crashing`

@@ -15,6 +15,7 @@ import { nodeIdsWithMember } from "#store/cache/node-members.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { countText, someNames } from "#view/counts.ts";
 import { nodePath } from "#view/paths.ts";
+import { isUnplaced } from "./absence.ts";
 import { type Finding, grace, type Identity, NAMED, sentences, type Survey } from "./finding.ts";
 import { OF_CLUSTER } from "./list-problems.ts";
 
@@ -31,10 +32,14 @@ type AffectedVm = Pick<Vm, "intent" | "placement"> & Partial<Vm>;
 /** The leader records a loss a moment after it has begun to move VMs. */
 const RECORDING_MS = 10_000;
 
+/** By then, its VMs have started elsewhere, and the programs that use them have connected again. */
+const FAILOVER_MS = 2 * 60_000;
+
 const fates = {
   runs: (count: number) => `${countText(count, "VM runs", "VMs run")} on another node now`,
   replaced: (count: number) => `${countText(count, "member of a group is", "members of groups are")} replaced`,
   moves: (count: number) => `${countText(count, "VM starts", "VMs start")} on another node`,
+  may_move: (count: number) => `${countText(count, "VM starts", "VMs start")} on another node if one has room`,
   lacks_room: (count: number) => `${countText(count, "VM finds", "VMs find")} no other node`,
   waits: (count: number) => `${countText(count, "VM waits", "VMs wait")} for the node`,
 } as const;
@@ -95,7 +100,7 @@ export function withLostNodes(survey: Survey, findings: readonly Finding[], move
     projects.delete(OF_CLUSTER);
     const ofProjects = projects
       .values()
-      .map((project) => ofProject(survey.view, each, project, byProject.get(project) ?? []));
+      .map((project) => ofProject(survey, each, project, byProject.get(project) ?? []));
     return [ofCluster(survey.view, each, vms), ...ofProjects];
   });
   return [...ofNodes, ...explained];
@@ -105,7 +110,7 @@ function identityOf({ node, kind }: Pick<LostNode, "node" | "kind">, project: st
   return { kind, project, subject: { kind: "node", name: node.id } };
 }
 
-/** Returns the VMs that ran there when it was lost. */
+/** Returns the VMs that ran there when it was lost, and those of their replacements that find no node. */
 function vmsOf(view: StoreView, { node, sinceMs = 0 }: LostNode, moved: readonly Vm[]): readonly AffectedVm[] {
   const isRecent = (timeMs: number | undefined): boolean => (timeMs ?? 0) >= sinceMs - RECORDING_MS;
   const present = [...view.vmIdsOnNode(node.id)].flatMap((id) => view.vm(id) ?? []);
@@ -117,9 +122,12 @@ function vmsOf(view: StoreView, { node, sinceMs = 0 }: LostNode, moved: readonly
     isBeingDeleted(intent)
       ? intent.owner?.mayOverlap === true && isRecent(intent.operations[0]?.timeMs)
       : intent.desiredState === "running";
-  return [...present, ...deleted, ...moved.filter(({ placement }) => isRecent(placement?.move?.timeMs))].filter(
-    wasRunning,
-  );
+  const replaced = [...present, ...deleted].filter((vm) => wasRunning(vm) && fateOf(node, vm) === "replaced");
+  const unplaced = [...new Set(replaced.flatMap(({ intent }) => intent.owner?.id ?? []))]
+    .flatMap((groupId) => view.vmsOwnedBy(groupId))
+    .filter((vm) => isUnplaced(vm) && isRecent(vm.intent.createTimeMs) && !isBeingDeleted(vm.intent));
+  const elsewhere = moved.filter(({ placement }) => isRecent(placement?.move?.timeMs));
+  return [...present, ...deleted, ...elsewhere, ...unplaced].filter(wasRunning);
 }
 
 function fateOf(node: Node, vm: AffectedVm): Fate {
@@ -128,7 +136,9 @@ function fateOf(node: Node, vm: AffectedVm): Fate {
   if (placement.nodeId !== node.id) return status?.state === "running" ? "runs" : "moves";
   const { reason } = judgeLostVm(node, vm);
   if (reason === "replaced") return "replaced";
-  return reason === "node_lost" || reason === "node_not_fenced" ? "moves" : "waits";
+  // It stays placed on the lost node until another one has room.
+  if (reason === "node_lost" && placement.refusals.length > 0) return "lacks_room";
+  return reason === "node_lost" || reason === "node_not_fenced" ? "may_move" : "waits";
 }
 
 /** Returns the trace of a VM's move, or else of a member's replacement. */
@@ -191,7 +201,9 @@ function describeQuorum(view: StoreView, nodeId: string): string | undefined {
   return `It is a server, and the cluster tolerates ${rest}`;
 }
 
-function ofProject(view: StoreView, lost: LostNode, project: string, vms: readonly AffectedVm[]): Finding {
+function ofProject({ view, nowMs }: Survey, lost: LostNode, project: string, vms: readonly AffectedVm[]): Finding {
+  const isStranded = (vm: AffectedVm): boolean => ["waits", "lacks_room"].includes(fateOf(lost.node, vm));
+  const hasHadTime = lost.kind === "node_down" && nowMs - (lost.sinceMs ?? nowMs) >= FAILOVER_MS;
   const { outcomes, ...loss } = describeLoss(view, lost, vms, ({ intent }) => intent.name);
   return {
     ...identityOf(lost, project),
@@ -200,5 +212,6 @@ function ofProject(view: StoreView, lost: LostNode, project: string, vms: readon
     advice: "An administrator of the cluster must bring the node back. `blixard vm list` shows the state of your VMs.",
     path: "/vms",
     causes: [identityOf(lost, OF_CLUSTER)],
+    isContained: hasHadTime && !vms.some(isStranded),
   };
 }

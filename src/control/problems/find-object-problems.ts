@@ -10,7 +10,7 @@ import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { certificateKind } from "#kinds/declared/certificate/certificate.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
 import { jobKind } from "#kinds/declared/job/job.ts";
-import { failedRunOf } from "#kinds/declared/job/runs.ts";
+import { activeRunOf, failedRunOf, vmOfRun } from "#kinds/declared/job/runs.ts";
 import { NOT_ENCRYPTED, networkKind } from "#kinds/declared/network/network.ts";
 import { routeKind } from "#kinds/declared/network/route.ts";
 import { ruleKind, ruleOf } from "#kinds/declared/network/rule.ts";
@@ -23,9 +23,10 @@ import { countText, someNames } from "#view/counts.ts";
 import { minuteText, timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { isOfRunningApply } from "../apply/run/lineage.ts";
 import { dueTimesOf } from "../backup/due-times.ts";
+import { isUnplaced } from "./absence.ts";
 import { findGroupProblems } from "./find-group-problems.ts";
 import { findRouteProblems, findServiceProblems } from "./find-service-problems.ts";
-import { describeMissingCopy, diskNodesOf, lostNodesOf } from "./find-vm-problems.ts";
+import { describeMissingCopy, diskNodesOf, lostNodesOf, sharedCauseOf } from "./find-vm-problems.ts";
 import { type Finding, grace, NAMED, type Survey } from "./finding.ts";
 import { about, findWarnings, ownersIn } from "./object-findings.ts";
 
@@ -56,10 +57,10 @@ export function findObjectProblems(survey: Survey, kind: Kind, stored: ObjectOf)
   return finders.get(kind.name)?.(survey, object) ?? findWarnings(kind, object);
 }
 
-function findJobProblems(_survey: Survey, job: ObjectOf<Job>): readonly Finding[] {
+function findJobProblems(survey: Survey, job: ObjectOf<Job>): readonly Finding[] {
   const run = failedRunOf(job);
   const findings = findWarnings(jobKind, job);
-  if (run === undefined) return findings;
+  if (run === undefined) return [...findings, ...findUnplacedRun(survey, job)];
   const { project, name } = job.metadata;
   return findings.map((finding) => ({
     ...finding,
@@ -78,6 +79,26 @@ function findJobProblems(_survey: Survey, job: ObjectOf<Job>): readonly Finding[
     ],
     evidence: run.startTime && { logSource: `job/${name}`, logVersion: run.number },
   }));
+}
+
+/** A run may wait until others have made room. It would fail only at its time limit, which can be hours away. */
+function findUnplacedRun({ view }: Survey, job: ObjectOf<Job>): readonly Finding[] {
+  const run = activeRunOf(job);
+  const vm = run && vmOfRun(run, view.vmsOwnedBy(job.metadata.id));
+  // A release judges its own run.
+  if (vm === undefined || !isUnplaced(vm) || run?.release !== undefined) return [];
+  return [
+    {
+      ...about(jobKind, job, "down"),
+      severity: "failure",
+      title: `Job ${job.metadata.name} waits for a node`,
+      reason: vm.status.message,
+      response: "The cluster starts the run as soon as a node is suitable, until its time limit.",
+      advice: `Ask for less, delete a VM, or add a node. \`blixard explain vm ${vm.intent.name}\` shows what each node lacks.`,
+      graceMs: grace.inProgressMs,
+      sharedCause: sharedCauseOf(vm),
+    },
+  ];
 }
 
 function findVolumeProblems(survey: Survey, volume: ObjectOf<Volume>): readonly Finding[] {

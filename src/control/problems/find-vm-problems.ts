@@ -7,7 +7,7 @@ import { newest } from "#kinds/declared/backup/backup-records.ts";
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { whyVmHasNoCopy } from "#kinds/declared/volume.ts";
 import { isAnswering } from "#model/cluster/node-verdict.ts";
-import { failsCheck } from "#model/network/serving.ts";
+import { failsCheck, isHaltedByDisk } from "#model/network/serving.ts";
 import { describeCrashes, isAboutRestart } from "#model/vm/crash-loop.ts";
 import { isFaultOfGuest } from "#model/vm/vm-exit.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
@@ -108,15 +108,18 @@ function findFailedRelease(_survey: Survey, vm: Vm): OfVm | undefined {
     advice: `Correct its settings, and restart it. \`blixard vm logs ${name}\` shows what it has printed.`,
     traceId: operations[0]?.trace?.traceId,
     sinceMs: release.timeMs,
+    isContained: isUndone,
     graceMs: grace.certainMs,
     evidence: logOf(vm),
   };
 }
 
-function findCrashLoop({ nowMs }: Survey, vm: Vm): OfVm | undefined {
-  const crashes = shouldRunAlone(vm) ? describeCrashes(vm, nowMs) : undefined;
+/** A new program may fail a few times until its database is ready. Its release decides whether that was too often. */
+function findCrashLoop({ nowMs, isOpen }: Survey, vm: Vm): OfVm | undefined {
+  const { name, release, provedTimeMs } = vm.intent;
+  const crashes = shouldRunAlone(vm) ? describeCrashes(vm, nowMs, provedTimeMs) : undefined;
   if (crashes === undefined) return undefined;
-  const { name } = vm.intent;
+  if (release?.state === "proving" && !isOpen(identityOfVm(vm, "crash_loop"))) return undefined;
   return {
     kind: "crash_loop",
     severity: "failure",
@@ -183,7 +186,7 @@ function describeDown(vm: Vm): DownTexts | undefined {
     const advice = `Ask for less, delete a VM, or add a node. ${explain} shows what each node lacks.`;
     return { title: "waits for a node", response: "The cluster places it as soon as a node is suitable.", advice };
   }
-  if (status.state === "paused" && (status.reason === "disk_full" || status.reason === "disk_error")) {
+  if (isHaltedByDisk(status)) {
     const response = "Its guest continues when the disk of its node works again.";
     return { title: "is halted", response, advice: `Check the disk of its node. ${explain} shows more.` };
   }

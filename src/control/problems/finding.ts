@@ -69,6 +69,8 @@ export interface Finding extends Identity {
   readonly graceMs: number;
   /** It follows from the first of these that is found too. */
   readonly causes?: readonly Identity[] | undefined;
+  /** The cluster has taken the change back, or replaced what was lost. So an outage is news, and does not follow from it. */
+  readonly isContained?: boolean | undefined;
   readonly sharedCause?: SharedCause | undefined;
   /** It stands for this many findings. */
   readonly partCount?: number | undefined;

@@ -4,7 +4,8 @@
  *   found ── its grace has passed, and its cause is open ──► open ── no longer found ──► ended ── a week ──► deleted
  *
  * A problem gets its cause when it opens, so a later failure never hides an earlier one. It ends with that cause. If it
- * is still found then, its grace begins again: what follows from a lost node usually passes soon after its return.
+ * is still found then, its grace begins again: what follows from a lost node usually passes soon after its return. An
+ * outage also begins again when the cluster has contained its cause, whose message has promised that all is well.
  *
  * Problems without a cause may join a summary at any time, and end when they no longer share its cause.
  */
@@ -16,7 +17,7 @@ import { projectDirectoryOf } from "#store/cache/project-directory.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { ProblemChange } from "#store/repositories/problem-repository.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
-import { type Finding, joinEvidence, NAMED, problemIdOf, sentences } from "./finding.ts";
+import { type Finding, joinEvidence, NAMED, problemIdOf, type ProblemKind, sentences } from "./finding.ts";
 import { isOfPresentProject, isOpen, OF_CLUSTER, projectIdOf } from "./list-problems.ts";
 import { countParts, manySubjectsOf, summarize, summaryIdOf } from "./summaries.ts";
 import { toProblem } from "./to-problem.ts";
@@ -34,6 +35,8 @@ export const problemLimits = {
 const READ_MS = 10 * 60_000;
 /** A cause with a long grace must not hide an outage for that long. */
 const WAIT_FOR_CAUSE_MS = 60_000;
+
+const outageKinds: ReadonlySet<ProblemKind> = new Set(["down", "crash_loop", "no_backend"]);
 
 type Stored = NonNullable<ProblemChange["previous"]>;
 
@@ -156,6 +159,15 @@ function isSummary(record: Stored | undefined): boolean {
   return record !== undefined && record.value.partCount > 0;
 }
 
+/** Returns the IDs of its causes that are found too. @param earlier the ID of the cause with which it has opened */
+function causesOf(findings: Facts["findings"], finding: Finding, earlier = ""): readonly string[] {
+  const isOutage = finding.severity === "failure" && outageKinds.has(finding.kind);
+  return [earlier, ...(finding.causes ?? []).map(problemIdOf)].filter((id) => {
+    const cause = findings.get(id);
+    return cause !== undefined && !(cause.isContained === true && isOutage);
+  });
+}
+
 /** Returns the findings that are open after this pass. */
 function findLasting(
   facts: Facts,
@@ -176,12 +188,12 @@ function findLasting(
   }
 
   function decide(id: string, finding: Finding): Lasting | undefined {
-    const causes = (finding.causes ?? []).map(problemIdOf).filter((cause) => findings.has(cause));
     const known = open.get(id)?.value;
+    const causes = causesOf(findings, finding, known?.causedBy);
     if (known !== undefined) {
       const isPart = isSummary(open.get(known.causedBy));
       if (isPart && summaryIdOf(finding) !== known.causedBy) return undefined;
-      const causedBy = isPart ? "" : known.causedBy && [known.causedBy, ...causes].find(lasts);
+      const causedBy = isPart ? "" : known.causedBy && causes.find(lasts);
       return causedBy === undefined ? undefined : { finding, causedBy, startTimeMs: timeFromMessage(known.startTime) };
     }
     const seenMs = facts.dueSinceMs(id, finding);
@@ -207,8 +219,8 @@ function withSummaries(
   open: ReadonlyMap<string, Stored>,
   lastEndsMs: ReadonlyMap<string, number>,
 ): ReadonlyMap<string, Lasting> {
-  const hasCause = (id: string, { causes = [] }: Finding): boolean =>
-    lasting.has(id) ? lasting.get(id)?.causedBy !== "" : causes.some((cause) => findings.has(problemIdOf(cause)));
+  const hasCause = (id: string, finding: Finding): boolean =>
+    lasting.has(id) ? lasting.get(id)?.causedBy !== "" : causesOf(findings, finding).length > 0;
   const candidates = findings.entries().filter(([id, finding]) => finding.sharedCause && !hasCause(id, finding));
   const all = new Map(lasting);
   for (const [id = "", parts] of Map.groupBy(candidates, ([, finding]) => summaryIdOf(finding))) {

@@ -39,6 +39,7 @@ export function standingOf(vm: Vm, services: readonly NetworkService[]): Standin
   if (state === "pending" && (vm.placement?.refusals.length ?? 0) > 0)
     return { phase: "unplaced", problem: `no node is suitable: ${message}` };
   const { isReady, staysUp } = healthOf(vm);
+  if (isHaltedByDisk(vm.status)) return { phase: "interrupted", problem: message };
   if (!staysUp || state === "paused")
     return { phase: "interrupted", problem: `it is ${state === "running" ? "about to stop" : state}` };
   if (!isReady && (state === "stopped" || state === "failed")) return { phase: "down", problem: message };
@@ -47,6 +48,10 @@ export function standingOf(vm: Vm, services: readonly NetworkService[]): Standin
   const failure = problems.find((problem) => problem !== NOT_CHECKED_YET);
   if (failure !== undefined) return { phase: "unhealthy", problem: failure };
   return problems.length > 0 ? { phase: "starting", problem: NOT_CHECKED_YET } : standingByLiveness(vm);
+}
+
+export function isHaltedByDisk({ state, reason }: VmStatus): boolean {
+  return state === "paused" && (reason === "disk_full" || reason === "disk_error");
 }
 
 /** Returns whether the guest has said why it is not ready. */

@@ -5,12 +5,14 @@
 import { isInFuture, isWithinLast } from "#base/clock.ts";
 import { formatDuration } from "#base/quantity.ts";
 import { defaultRestartLimits } from "./restart-policy.ts";
-import { describeExit, isFaultOfGuest, type VmExit } from "./vm-exit.ts";
+import { describeExit, isEndOfMachine, isFaultOfGuest, isPlannedExit, type VmExit } from "./vm-exit.ts";
 import { exitsOf } from "./vm-history.ts";
 import type { ProgramFailure, Vm, VmOperationKind } from "./vm.ts";
 
 const MINUTE_MS = 60_000;
 const CRASH_LOOP = { exits: 3, withinMs: 5 * MINUTE_MS } as const;
+/** A guest that starts together with its database may end a few times until that is ready. So many exits are too many. */
+export const COLD_START_EXITS = 5;
 /** This is the longest pause, a boot, and the time after which a guest counts as healthy. */
 const LONGEST_GAP_MS = defaultRestartLimits.maximumDelayMs + MINUTE_MS + defaultRestartLimits.healthyAfterMs;
 
@@ -36,11 +38,12 @@ export function failuresOf({ status, placement }: Vm): readonly VmExit[] {
   return [...exitsOf(status), ...(placement?.exits ?? [])].filter(isFaultOfGuest);
 }
 
-function failuresSinceStart(vm: Vm): readonly VmExit[] {
+function failuresSinceStart(vm: Vm, nowMs: number, provedTimeMs: number): readonly VmExit[] {
   const { desiredState, operations, owner } = vm.intent;
   if (desiredState !== "running" || vm.status.lastExit === undefined) return [];
   const start = owner === undefined ? operations.find(({ kind }) => freshStarts.has(kind)) : undefined;
-  return failuresOf(vm).filter(({ timeMs }) => timeMs > (start?.timeMs ?? 0));
+  const sinceMs = Math.max(start?.timeMs ?? 0, isInFuture(provedTimeMs, nowMs) ? 0 : provedTimeMs);
+  return failuresOf(vm).filter(({ timeMs }) => timeMs > sinceMs);
 }
 
 /** A VM that is about to stop or restart still has the status of its old guest, which does not count. */
@@ -75,20 +78,26 @@ function describeLoop(exits: readonly VmExit[], periodMs: number): string | unde
  * @param provedTimeMs the release has accepted the exits until then, as those of a program that waits for its database
  */
 export function findCrashLoop(vm: Vm, nowMs: number, provedTimeMs = 0): string | undefined {
-  const sinceMs = isInFuture(provedTimeMs, nowMs) ? 0 : provedTimeMs;
-  const recent = failuresSinceStart(vm).filter(
-    ({ timeMs }) => timeMs > sinceMs && isWithinLast(CRASH_LOOP.withinMs, timeMs, nowMs),
+  const recent = failuresSinceStart(vm, nowMs, provedTimeMs).filter(({ timeMs }) =>
+    isWithinLast(CRASH_LOOP.withinMs, timeMs, nowMs),
   );
   return describeLoop(recent, CRASH_LOOP.withinMs) ?? findProgramLoop(vm, nowMs)?.text;
 }
 
 /** Users see this. It lasts when the pauses before the restarts have become too long for `findCrashLoop`. */
-export function describeCrashes(vm: Vm, nowMs: number): Crashes | undefined {
-  const series = seriesOf(failuresSinceStart(vm), LONGEST_GAP_MS, nowMs);
+export function describeCrashes(vm: Vm, nowMs: number, provedTimeMs = 0): Crashes | undefined {
+  const series = seriesOf(failuresSinceStart(vm, nowMs, provedTimeMs), LONGEST_GAP_MS, nowMs);
   const [lastMs = 0, sinceMs = 0] = [series[0]?.timeMs, series.at(-1)?.timeMs];
   const periodMs = Math.max(CRASH_LOOP.withinMs, Math.ceil((lastMs - sinceMs) / MINUTE_MS) * MINUTE_MS);
-  const text = describeLoop(series, periodMs);
+  const mayWait = series.length < COLD_START_EXITS && followsBootOfMachine(vm, sinceMs);
+  const text = mayWait ? undefined : describeLoop(series, periodMs);
   return text === undefined ? findProgramLoop(vm, nowMs) : { text, sinceMs, isOfProgram: false };
+}
+
+function followsBootOfMachine({ status }: Vm, firstFailureMs: number): boolean {
+  const before = exitsOf(status).find(({ timeMs }) => timeMs < firstFailureMs);
+  if (before === undefined || !(isEndOfMachine(before) || isPlannedExit(before))) return false;
+  return firstFailureMs - before.timeMs < CRASH_LOOP.withinMs;
 }
 
 /** Returns the VM as users see it. The warning about the loop of a member is that of its group. */

@@ -136,6 +136,11 @@ export function isPlannedExit({ cause }: Pick<VmExit, "cause">): boolean {
   return cause === "host_shutdown" || cause === "guardian_stopped";
 }
 
+/** The guest has ended with its machine, and nobody has shut that down. */
+export function isEndOfMachine({ cause }: VmExit): boolean {
+  return cause === "host_rebooted" || cause === "guardian_lost";
+}
+
 /** These say nothing against a guest's image or settings. A start that fails for a lasting reason misses a deadline. */
 const blamelessCauses: ReadonlySet<VmExitCause> = new Set([
   "reboot",

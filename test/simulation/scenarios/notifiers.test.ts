@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { BlixardError } from "#base/errors.ts";
 import { NotifierService } from "#gen/api/blixard/v1/notifier_pb.ts";
+import { ProblemService } from "#gen/api/blixard/v1/problem_pb.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { RestartPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
 import { textOf } from "#notifier/message-text.ts";
@@ -56,7 +57,10 @@ for (const role of ["leader", "follower"]) {
     machine.powerOff();
     await scene.pass(30_000);
     assert.deepEqual(ops.notices().slice(before), ["+node_down"]);
+    assert.match(ops.messages().at(-1)?.message.notices[0]?.problem?.response ?? "", /^16 VMs .* if one has room/);
     await scene.pass(QUIET_MS);
+    const { problems } = await scene.client(ProblemService).listProblems({ allProjects: true });
+    assert.match(problems.find(({ kind }) => kind === "node_down")?.response ?? "", /^16 VMs find no other node/);
     machine.start();
     await scene.pass(QUIET_MS);
     assert.deepEqual(ops.notices().slice(before), ["+node_down", "-node_down"]);

@@ -66,6 +66,8 @@ interface Quirks {
   busyVolumes?: boolean;
   /** Running guests cannot get another disk. */
   refusedPlugs?: boolean;
+  /** Hosts wait for this before they start a hypervisor. */
+  beforeLaunch?: Promise<void>;
   /** Backups wait for this before they hold the disks. */
   beforeBackup?: Promise<void>;
   /** Changes of snapshots wait for this after their node has accepted them. */
@@ -346,6 +348,7 @@ function withQuirks(runtime: Runtime, quirks: Quirks, nodeId: string): Runtime {
       return runtime.suspend(vmId);
     },
     async launch(...request) {
+      if (quirks.beforeLaunch !== undefined) await quirks.beforeLaunch;
       const machine = await runtime.launch(...request);
       return {
         ...machine,

@@ -5,6 +5,7 @@ import { ProblemService } from "#gen/api/blixard/v1/problem_pb.ts";
 import { describeRestart } from "#model/vm/crash-loop.ts";
 import type { SimulatedGuest } from "#runtime/simulated/simulated-host.ts";
 import { CONTROL_ROLE } from "#store/writes/leadership.ts";
+import { SIGNING_KEY } from "#test/support/receivers.ts";
 import { timeFromMessage } from "#wire/common-codec.ts";
 import { ailingGuests } from "../world/programs.ts";
 import { runPrograms } from "../world/run-programs.ts";
@@ -71,6 +72,147 @@ for (const [kind, what, settings, more] of [
     await scene.until("a message", () => ops.notices().length > 0, { limitMs: 40_000 });
   });
 }
+
+scenario("the slow start and the release of what has a published port send nothing", ALONE, async (scene) => {
+  const ops = await createNotifier(scene);
+  startSlowly(scene);
+  const published = { network: "shop", select: "group=web", port: "8081:80", publish: "0.0.0.0:8081", check: "tcp" };
+  for (const build of [1, 2]) {
+    const common = { network: "shop", command_line: `program=good build=${build}` };
+    await filesIn(scene).apply(
+      table("network", "shop") +
+        table("service", "web", published) +
+        table("group", "web", { ...common, surge: 0, canary: "0s" }) +
+        VOLUME +
+        table("vm", "db", { ...common, volumes: ["data"], publish: ["0.0.0.0:5432:5432"] }),
+    );
+  }
+  assert.deepEqual(await list(scene, { withEnded: true }), []);
+
+  for (const guest of guestsOf(scene)) ailingGuests.add(guest);
+  await scene.until("a message", () => ops.notices().length > 0, { limitMs: 40_000 });
+});
+
+for (const [kind, settings] of [
+  ["vm", { restart: "always" }],
+  ["group", { canary: "15s" }],
+] as const) {
+  const file = (build: number): string => table(kind, "app", { ...settings, command_line: `build=${build}` });
+  const crashWhile = (scene: Scene, isBroken: (guest: SimulatedGuest) => boolean): void =>
+    forEachNewGuest(scene, (guest) =>
+      scene.cluster.scheduler.after(
+        3000,
+        () => guest.state === "ready" && isBroken(guest) && guest.end("program_failed"),
+      ),
+    );
+
+  scenario(`a new ${kind} that fails until its database is ready sends nothing`, ALONE, async (scene) => {
+    let failuresLeft = 4;
+    crashWhile(scene, () => failuresLeft-- > 0);
+    await filesIn(scene).apply(file(1));
+    await scene.pass();
+    assert.deepEqual(await list(scene, { withEnded: true }), []);
+  });
+
+  scenario(`a ${kind} that waits for its database after a power cut is in no crash loop`, ALONE, async (scene) => {
+    const ops = await createNotifier(scene);
+    await filesIn(scene).apply(file(1));
+    let failuresLeft = 4;
+    crashWhile(scene, () => failuresLeft-- > 0);
+    for (const machine of scene.machines) machine.powerOff();
+    await scene.pass();
+    for (const machine of scene.machines) machine.start();
+    await scene.pass(MINUTE_MS);
+    assert.deepEqual(ops.notices(), ["+cluster_down"]);
+
+    guestsOf(scene)[0]?.end("program_failed");
+    await scene.pass();
+    assert.deepEqual(ops.notices(), ["+cluster_down", "+crash_loop"]);
+  });
+
+  scenario(`a new ${kind} that never works is one message`, ALONE, async (scene) => {
+    const ops = await createNotifier(scene);
+    crashWhile(scene, () => true);
+    const { begin, ended } = filesIn(scene);
+    await scene.settle(ended(await begin(file(1))));
+    await scene.pass();
+    assert.deepEqual(ops.notices(), ["+apply_failed"]);
+  });
+
+  scenario(`a ${kind} that also fails with its earlier settings is not hidden by the apply`, ALONE, async (scene) => {
+    const ops = await createNotifier(scene);
+    const { apply, begin, ended } = filesIn(scene);
+    await apply(file(1));
+    crashWhile(scene, () => true);
+    await ended(await begin(file(2)));
+    for (const guest of guestsOf(scene)) if (guest.state === "ready") guest.end("program_failed");
+    await scene.pass(MINUTE_MS);
+    assert.deepEqual(ops.notices(), ["+apply_failed", "+crash_loop"]);
+  });
+
+  scenario(`a ${kind} that its node's disk has halted says so`, ALONE, async (scene) => {
+    const ops = await createNotifier(scene);
+    await filesIn(scene).apply(file(1));
+    const [guest = assert.fail()] = guestsOf(scene);
+    guest.failDisk({ reason: "disk_full", disk: "root", message: "no space" });
+    await scene.pass(MINUTE_MS);
+    assert.match((await list(scene)).map(({ reason }) => reason).join(), /he host has no space left/);
+    guest.repairDisk();
+    await scene.pass(30_000);
+    assert.deepEqual(ops.notices(), ["+down", "-down"]);
+  });
+
+  scenario(`a ${kind} whose preparation never ends is a problem`, ALONE, async (scene) => {
+    const ops = await createNotifier(scene);
+    await filesIn(scene).apply(file(1));
+    scene.quirks.beforeLaunch = new Promise(() => {});
+    await scene.vms.restartVm({ vm: (await scene.vmNames())[0] ?? assert.fail() });
+    await scene.pass(4 * MINUTE_MS);
+    assert.deepEqual(ops.notices(), []);
+    await scene.until("a message", () => ops.notices().includes("+down"), { stepMs: 5000, limitMs: 7 * MINUTE_MS });
+  });
+}
+
+scenario(
+  "a VM that fails after it has returned to its earlier settings is a problem of its own",
+  ALONE,
+  async (scene) => {
+    const ops = await createNotifier(scene);
+    runPrograms(scene.cluster);
+    await scene.createVm("app");
+    await scene.pass();
+    const update = { spec: { commandLine: "program=crashes" }, updateMask: { paths: ["command_line"] } };
+    await scene.vms.updateVm({ vm: "app", ...update });
+    await scene.vms.restartVm({ vm: "app" });
+    await scene.pass(MINUTE_MS);
+    guestsOf(scene)[0]?.failDisk({ reason: "disk_error", disk: "root", message: "broken" });
+    await scene.pass();
+    assert.deepEqual(ops.notices(), ["+release_failed", "+down"]);
+  },
+);
+
+scenario("applies that fail one after the other are not resolved until one succeeds", ALONE, async (scene) => {
+  const [ops, hook] = [
+    await createNotifier(scene),
+    await createNotifier(scene, "hook", { format: "webhook", signingKey: SIGNING_KEY }),
+  ];
+  runPrograms(scene.cluster);
+  const { apply, begin, ended } = filesIn(scene);
+  const file = (program: string): string => table("group", "app", { command_line: program, canary: "15s" });
+  await apply(file("program=good"));
+  for (const build of [2, 3, 4]) await scene.settle(ended(await begin(file(`program=crashes build=${build}`))));
+  assert.deepEqual(ops.notices(), Array(3).fill("+apply_failed"));
+  await scene.settle(apply(file("program=good")));
+  assert.deepEqual(ops.notices().slice(3), ["-apply_failed"]);
+  assert.deepEqual(hook.notices().slice(3), Array(3).fill("-apply_failed"));
+});
+
+scenario("a run of a job that finds no node is a problem long before its time limit", ALONE, async (scene) => {
+  const ops = await createNotifier(scene);
+  await filesIn(scene).apply(table("job", "report", { schedule: "* * * * *", vcpus: HUGE.vcpus }));
+  await scene.pass(6.5 * MINUTE_MS);
+  assert.deepEqual(ops.titles(), ["Job report waits for a node"]);
+});
 
 scenario("a restart sends nothing, unless the program has not come back after five minutes", ALONE, async (scene) => {
   const ops = await createNotifier(scene);
@@ -181,6 +323,29 @@ scenario("power cuts of one node after the other, and a restart of all daemons, 
   for (const machine of scene.machines) machine.start();
   await scene.pass(MINUTE_MS);
   assert.ok((await list(scene, { withEnded: true })).every(({ kind }) => kind !== "cluster_down"));
+});
+
+scenario("a group that stops serving after a failover is not hidden by the lost node", async (scene) => {
+  const ops = await createNotifier(scene);
+  runPrograms(scene.cluster);
+  await filesIn(scene).apply(shop("group", 1, { count: 2 }));
+  (await scene.machineOf((await scene.vmNames())[0] ?? assert.fail())).powerOff();
+  await scene.pass(30_000);
+  for (const guest of guestsOf(scene)) ailingGuests.add(guest);
+  await scene.pass(MINUTE_MS);
+  assert.deepEqual(ops.notices(), ["+node_down"], "its database may still be on the way");
+  await scene.pass(1.5 * MINUTE_MS);
+  assert.deepEqual(ops.titles().slice(1), ["No member of group web serves"]);
+});
+
+scenario("the one message about a lost node says that a replacement finds no room", async (scene) => {
+  const ops = await createNotifier(scene);
+  for (const { id } of scene.machines.slice(0, 2)) await scene.nodes.cordonNode({ node: id });
+  await filesIn(scene).apply(table("group", "web"));
+  scene.machines[2]?.powerOff();
+  await scene.pass(3 * MINUTE_MS);
+  assert.deepEqual(ops.notices(), ["+node_down"]);
+  assert.match(ops.messages()[0]?.message.notices[0]?.problem?.response ?? "", /1 VM finds no other node: web-/);
 });
 
 scenario("a drained node may reboot, but is a problem if it stays away", async (scene) => {
