@@ -87,16 +87,13 @@ export function atMost<T>(clock: Clock, timeoutMs: number, work: Promise<T>): Pr
   const done = new AbortController();
   // This avoids `Promise.race`, which would need several more promises for each heartbeat.
   return new Promise((resolve, reject) => {
-    work.then(
-      (value) => {
+    const settle =
+      <V>(pass: (value: V) => void) =>
+      (value: V): void => {
         done.abort(NOT_NEEDED);
-        resolve(value);
-      },
-      (error: unknown) => {
-        done.abort(NOT_NEEDED);
-        reject(error as Error);
-      },
-    );
+        pass(value);
+      };
+    work.then(settle(resolve), settle(reject));
     // The second step lets work that has just ended win against a timeout of 0.
     const giveUp = (): void => queueMicrotask(() => resolve(undefined));
     clock.delay(timeoutMs, done.signal).then(giveUp, () => undefined);
