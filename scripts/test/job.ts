@@ -18,7 +18,7 @@ export interface Job {
   readonly level: Level;
   readonly needs: readonly Need[];
   readonly environment: Readonly<Record<string, string>>;
-  /** Node.js gets these options for a test file. */
+  /** Node.js gets these options too, for a test file. */
   readonly nodeFlags: readonly string[];
   /** Jobs with the same value share a process, because a process for each would take longer than their tests. */
   readonly sharedProcess: string | undefined;

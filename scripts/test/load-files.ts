@@ -1,5 +1,6 @@
 /** Loads the test files of `run-files.ts`. Tests run in the order of their definition, so a mark separates the files. */
 import { readFileSync } from "node:fs";
+import { flushCompileCache } from "node:module";
 import { resolve } from "node:path";
 import { test } from "node:test";
 import { testSeed } from "#test/support/seeded-random.ts";
@@ -18,3 +19,5 @@ for (const file of files) {
     test("the file loads", () => Promise.reject(error as Error));
   });
 }
+// The processes that start meanwhile need not strip the types from the same files again.
+flushCompileCache();

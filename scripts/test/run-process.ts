@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { closeSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { COMPILER_GUARD } from "#process/node-flags.ts";
+import { ENGINE_FLAGS } from "#test/support/engine-flags.ts";
 import { testSeed } from "#test/support/seeded-random.ts";
 import { isolate } from "./isolation.ts";
 import type { Job } from "./job.ts";
@@ -72,6 +73,7 @@ function commandOf(jobs: readonly [Job, ...Job[]], resultsPath: string): string[
   const [program, ...args] = jobs[0].command ?? [
     "node",
     COMPILER_GUARD,
+    ...ENGINE_FLAGS,
     `--import=${import.meta.resolve("./untracked-promises.ts")}`,
     ...jobs[0].nodeFlags,
     join(import.meta.dirname, "run-files.ts"),

@@ -7,7 +7,7 @@
  *   "long"    `npm run long`   90 minutes
  *   a set     `npm run long`   30 minutes   one set in each run
  */
-import { ENGINE_FLAGS } from "#test/simulation/world/engine-flags.ts";
+import { availableParallelism } from "node:os";
 import type { Level } from "./job.ts";
 import type { Need } from "./needs/need.ts";
 
@@ -27,7 +27,7 @@ export interface Suite {
 const UNITS = { level: "quick", limitMinutes: 30 } as const;
 const SIMULATIONS = {
   ...UNITS,
-  nodeFlags: [...ENGINE_FLAGS, `--import=${import.meta.resolve("#test/simulation/world/light-signals.ts")}`],
+  nodeFlags: [`--import=${import.meta.resolve("#test/simulation/world/light-signals.ts")}`],
 } as const;
 const SEEDS = { level: "long", limitMinutes: 60, slots: Infinity } as const;
 const QUICK = { level: "quick", limitMinutes: 20 } as const;
@@ -218,9 +218,12 @@ export const VARIANTS: Readonly<Record<string, Pick<Suite, "files" | "level"> & 
   },
 };
 
+/** Each thread of a type checker works out the shared types for itself, and other jobs use the other processors. */
+const CHECKERS = String(Math.ceil(availableParallelism() / 2));
+
 export const CHECKS: Readonly<Record<string, readonly string[]>> = {
-  types: ["tsc", "--noEmit"],
-  "types-of-pages": ["tsc", "--noEmit", "--project", "src/web/pages"],
+  types: ["tsc", "--noEmit", "--checkers", CHECKERS],
+  "types-of-pages": ["tsc", "--noEmit", "--checkers", CHECKERS, "--project", "src/web/pages"],
   lint: ["oxlint", "--type-aware", "--deny-warnings"],
   format: ["oxfmt", "--check"],
   "dead-code": ["knip"],
@@ -228,7 +231,7 @@ export const CHECKS: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** Types and lint are checked by Go programs, whose garbage collector would take a third of the time. */
-export const CHECK = { ...QUICK, environment: { GOGC: "400" } } as const;
+export const CHECK = { ...QUICK, environment: { GOGC: "400", GOMAXPROCS: CHECKERS } } as const;
 
 /** Only the benchmarks that count or measure memory are jobs. `npm run bench` reports on all. */
 export const BENCHMARK = { level: "long", limitMinutes: 60, slots: Infinity } as const;

@@ -3,9 +3,9 @@ import { once } from "node:events";
 import { availableParallelism } from "node:os";
 import { setFlagsFromString } from "node:v8";
 import { Worker } from "node:worker_threads";
+import { ENGINE_FLAGS, SEMI_SPACE_MIB } from "#test/support/engine-flags.ts";
 import { type MixName, mixOf } from "./mixes.ts";
 import type { RunResult } from "./simulate.ts";
-import { ENGINE_FLAGS, SEMI_SPACE_MIB } from "./world/engine-flags.ts";
 
 export interface ExploreOptions {
   /** It is asked before each run, so it can end at a deadline or after a failure. */
