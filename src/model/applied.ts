@@ -64,3 +64,20 @@ export function stepIdOfApply(applyId: string, step: string): string {
 export function applyIdOf(operationId: string | undefined): string | undefined {
   return operationId?.startsWith("apply+") === true ? operationId.split("+", 2)[1] : undefined;
 }
+
+/**
+ * An export names this variable in place of a value that it must not show, such as `SECRET_SHOP_vm_DB_env_PASSWORD`. Users
+ * choose only the parts in upper case and the end, so no choice of names gives the variable of another object, or one
+ * such as `AWS_SECRET_ACCESS_KEY`.
+ */
+export function exportVariableOf(
+  { project, kind, name }: { readonly project: string; readonly kind: string; readonly name: string },
+  field: string,
+): string {
+  return ["SECRET", project.toUpperCase(), kind, name.toUpperCase(), field].join("_").replaceAll(/\W/g, "_");
+}
+
+/** Returns the field of a variable of `exportVariableOf`, and any other name as it is. */
+export function withoutExportPrefix(variable: string): string {
+  return variable.replace(/^SECRET_[A-Z\d_]+_[a-z][a-z_]*_[A-Z\d_]+_(?=[a-z])/, "");
+}

@@ -37,6 +37,9 @@ function mapOwnTexts<T extends Commands>(settings: T, change: Change): T {
 /** Returns the texts that are not empty, by their keys. */
 export function commandTextsOf(settings: WithCommands): ReadonlyMap<string, string> {
   const texts = new Map<string, string>();
-  mapCommandTexts(settings, (text, key) => (text === "" ? text : texts.getOrInsert(key, text)));
+  mapCommandTexts(settings, (text, key) => {
+    if (text !== "") texts.set(key, text);
+    return text;
+  });
   return texts;
 }

@@ -63,7 +63,9 @@ const replies = new WeakMap<VmSpec, VmSpecMessage>();
  * are searched for credentials only once. Never change it.
  */
 export function vmSpecToReply(spec: VmSpec): VmSpecMessage {
-  return replies.getOrInsertComputed(spec, () => vmSpecToMessage(withoutSecrets(spec)));
+  const reply = replies.get(spec) ?? vmSpecToMessage(withoutSecrets(spec));
+  replies.set(spec, reply);
+  return reply;
 }
 
 export function vmSpecFromMessage(message: VmSpecMessage): VmSpec {

@@ -1,7 +1,7 @@
 /** Marks where a table has got a credential from a variable or a file, because only the client knows their names. Pure. */
 import { basename, dirname } from "node:path";
 import type { Environment } from "#config/paths.ts";
-import { hasReference } from "#model/applied.ts";
+import { hasReference, withoutExportPrefix } from "#model/applied.ts";
 import { markableTextsOf, type MarkedSettings, type WithMarks, marksAt } from "#model/secret/credential-marks.ts";
 import { credentialsOf, findInCommands, occurrencesOf } from "#model/secret/credentials.ts";
 import { findInVariable, type FoundCredential } from "#model/secret/find-credentials.ts";
@@ -45,15 +45,20 @@ export function markCredentials(settings: MarkedSettings, interpolation: Interpo
   return marksAt(needed);
 }
 
+/** An export puts `SECRET_` before the name of every variable, also of `NODE_ENV=production`. */
+function findInSource(name: string, value: string): readonly FoundCredential[] {
+  return findInVariable(withoutExportPrefix(name), value);
+}
+
 function distinctiveValuesOf(environment: Environment): readonly string[] {
-  const found = Object.entries(environment).flatMap(([name, value = ""]) => findInVariable(name, value));
+  const found = Object.entries(environment).flatMap(([name, value = ""]) => findInSource(name, value));
   return [...new Set(found.map(({ value }) => value))].filter((value) => !isOrdinary(value));
 }
 
 function findReferenced(written: string, expand: Interpolation["expand"]): readonly FoundCredential[] {
   return [...written.matchAll(REFERENCE)].flatMap(({ 0: reference, 1: kind, 2: source = "", index }) => {
     const offset = expand(written.slice(0, index)).length;
-    return findInVariable(kind === "env" ? source : nameOfFile(source), expand(reference)).map(
+    return findInSource(kind === "env" ? source : nameOfFile(source), expand(reference)).map(
       ({ value, start, end }) => ({ value, start: offset + start, end: offset + end }),
     );
   });

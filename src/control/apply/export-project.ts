@@ -21,7 +21,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { referencesIn } from "#kinds/secret-references.ts";
 import { type GivenVm, readGivenVm, templateOf, vmOf } from "#kinds/vm-settings.ts";
-import { escapeReferences, type ValueSources } from "#model/applied.ts";
+import { escapeReferences, exportVariableOf, type ValueSources } from "#model/applied.ts";
 import { lookUpImage } from "#store/cache/find.ts";
 import { declareObject } from "./plan-objects.ts";
 import { hideCommands } from "../secret/shown-texts.ts";
@@ -68,13 +68,8 @@ export async function exportProject(
   }));
 }
 
-/**
- * An example is `SECRET_SHOP_vm_DB_env_PASSWORD`. Users choose only the parts in upper case and the end, so no choice of
- * names gives the variable of another object, or one such as `AWS_SECRET_ACCESS_KEY`.
- */
-function variableFor({ project, kind, name }: ObjectName, field: string): string {
-  const parts = ["SECRET", project.toUpperCase(), kind, name.toUpperCase(), field];
-  return `\${env:${parts.join("_").replaceAll(/\W/g, "_")}}`;
+function variableFor(owner: ObjectName, field: string): string {
+  return `\${env:${exportVariableOf(owner, field)}}`;
 }
 
 function exportObject(kind: Kind, object: ObjectOf, reader: Principal): readonly Declaration[] {

@@ -69,7 +69,8 @@ export function findMarked(settings: MarkedSettings) {
   const charactersOf = new Map<string, readonly string[]>();
   return marks.flatMap(({ text: key, offset, length }) => {
     if (texts?.get(key)?.includes(LOST_VALUE) === true) return [];
-    const characters = charactersOf.getOrInsertComputed(key, () => Array.from(texts?.get(key) ?? ""));
+    const characters = charactersOf.get(key) ?? Array.from(texts?.get(key) ?? "");
+    charactersOf.set(key, characters);
     const [start, value] = [
       characters.slice(0, offset).join("").length,
       characters.slice(offset, offset + length).join(""),
