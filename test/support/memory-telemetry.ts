@@ -5,7 +5,7 @@
  * `collect()`, without timers. An attribute that is not in the registry throws an error.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
-import { randomBytes } from "node:crypto";
+import { randomUUID } from "node:crypto";
 import { attributes as registry } from "#gen/telemetry/attributes.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { RecordedSpan, SpanAttributes, SpanStatus } from "#model/telemetry/recorded-span.ts";
@@ -108,8 +108,8 @@ function createMemoryTracing(
 
   function contextUnder(parent: TraceContext | undefined, options: SpanOptions<SpanDescriptor>): TraceContext {
     return {
-      traceId: parent?.traceId ?? randomBytes(16).toString("hex"),
-      spanId: randomBytes(8).toString("hex"),
+      traceId: parent?.traceId ?? randomHex(),
+      spanId: randomHex().slice(16),
       sampled: parent?.sampled ?? sampleRoots,
       ...(parent?.traceState === undefined ? {} : { traceState: parent.traceState }),
       ...baggageOf(parent, options),
@@ -202,6 +202,11 @@ function createMemoryTracing(
       return context === undefined ? {} : propagation.inject(context);
     },
   };
+}
+
+/** It has 32 digits. `randomUUID` draws its bytes in advance, which is much faster than `randomBytes`. */
+function randomHex(): string {
+  return randomUUID().replaceAll("-", "");
 }
 
 function baggageOf(parent: TraceContext | undefined, options: SpanOptions<SpanDescriptor>): { baggage?: string } {

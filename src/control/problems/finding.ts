@@ -1,5 +1,5 @@
 /** A finding says that something is wrong at this moment. It becomes a problem when it has lasted for its grace. */
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import type { ProblemEvidence } from "#gen/api/blixard/v1/problem_pb.ts";
 import type { EvidenceQuery } from "#model/log/log-query.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -124,7 +124,7 @@ export function problemIdOf({ kind, project, subject, attempt = 0 }: Identity): 
   // What is down often turns out to be in a crash loop, and that is still the same problem.
   const topic = kind === "crash_loop" ? "down" : kind;
   const parts = [topic, project, subject.kind, subject.name, attempt];
-  return createHash("sha256").update(parts.join("/")).digest("hex").slice(0, ID_LENGTH);
+  return hash("sha256", parts.join("/")).slice(0, ID_LENGTH);
 }
 
 /** Warnings with the same words have the same cause. */

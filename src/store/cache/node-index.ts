@@ -65,8 +65,11 @@ export function createNodeIndex(monotonicMs: () => number, onChange: (nodeId: st
   }
 
   function setHeartbeat(nodeId: string, entry: KeyValue): Touched | undefined {
-    const { silenceLimitMs } = leaseHolderCodec.decode(entry).value;
     const previous = heartbeats.get(nodeId);
+    // A heartbeat writes the record again as it is, and each registration has another lease.
+    const isRenewal =
+      previous?.written !== undefined && entry.leaseId !== undefined && previous.leaseId === entry.leaseId;
+    const { silenceLimitMs } = isRenewal ? previous.written : leaseHolderCodec.decode(entry).value;
     const written =
       silenceLimitMs === undefined ? undefined : followHeartbeat(previous?.written, silenceLimitMs, monotonicMs());
     heartbeats.set(nodeId, { revision: entry.modRevision, leaseId: entry.leaseId, written });
