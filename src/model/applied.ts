@@ -77,7 +77,7 @@ export function exportVariableOf(
   return ["SECRET", project.toUpperCase(), kind, name.toUpperCase(), field].join("_").replaceAll(/\W/g, "_");
 }
 
-/** Returns the field of a variable of `exportVariableOf`, and any other name as it is. */
+/** Returns the VM's own variable or field from a name of `exportVariableOf`, and any other name as it is. */
 export function withoutExportPrefix(variable: string): string {
-  return variable.replace(/^SECRET_[A-Z\d_]+_[a-z][a-z_]*_[A-Z\d_]+_(?=[a-z])/, "");
+  return variable.replace(/^SECRET_[A-Z\d_]+_[a-z][a-z_]*_[A-Z\d_]+_(?:env_|(?=[a-z]))/, "");
 }
