@@ -40,6 +40,7 @@ export const answerLimits = { spans: 2_000, bytes: 1024 * 1024, linkedTraces: 32
 const BLOCKS_AT_EACH_END = 200;
 /** After so many spans, only entries with a failure or a root are examined, up to as many again. */
 const EXAMINED_SPANS = 50_000;
+const SHARE_OF_EARLIEST = 0.25;
 
 /** Yields the heads of this trace, and of those that it has caused, for which `isWanted` holds. */
 export function* headsOf(
@@ -88,7 +89,8 @@ export function readTrace(files: readonly DayFile[], traceId: string, choice: Tr
 }
 
 /**
- * Failed spans, wanted ones and their ancestors get the room first.
+ * The earliest spans get a part of the room, because anybody can add failed spans or roots to a trace. Failed spans, wanted
+ * ones and their ancestors get the rest first.
  * @param share of the answer
  */
 export function collect(
@@ -98,13 +100,18 @@ export function collect(
   wantedIds: ReadonlySet<string> = new Set(),
 ): Omit<EncodedTrace, "halves"> {
   const { candidates, unexamined } = examine(reader, heads);
-  const room = { spans: answerLimits.spans * share, bytes: answerLimits.bytes * share };
   const chosen = new Set<Candidate>();
-  for (const span of mostNeededFirst(candidates, ({ isFailed, spanId }) => isFailed || wantedIds.has(spanId))) {
-    if (chosen.size >= room.spans || room.bytes <= 0) break;
-    chosen.add(span);
-    room.bytes -= span.sizeBytes;
+  let chosenBytes = 0;
+  function fill(part: number, inOrder: readonly Candidate[]): void {
+    for (const span of inOrder) {
+      if (chosen.size >= answerLimits.spans * part || chosenBytes >= answerLimits.bytes * part) return;
+      if (!chosen.has(span)) chosenBytes += span.sizeBytes;
+      chosen.add(span);
+    }
   }
+  const isNotable = ({ isFailed, spanId }: Candidate): boolean => isFailed || wantedIds.has(spanId);
+  fill(share * SHARE_OF_EARLIEST, candidates);
+  fill(share, mostNeededFirst(candidates, isNotable));
   const spans = candidates
     .filter((span) => chosen.has(span))
     .flatMap(({ found, position }) => {
