@@ -71,6 +71,7 @@ export function keepForwarder(host: ProgramHost): KeptForwarder {
   let user: JailUser | undefined;
   let kept: KeptProgram | undefined;
   let knownHosts: string | undefined;
+  let knownVersion: string | undefined;
 
   function keep({ gid }: JailUser, version: ProgramVersion): KeptProgram {
     makeProgramDirectory(dir, gid);
@@ -101,9 +102,12 @@ export function keepForwarder(host: ProgramHost): KeptForwarder {
         "servers-file": planServers(servers.choose(resolver), resolver),
         ...(hosts !== knownHosts && { "addn-hosts": planHosts(hosts) }),
       });
+      // Without strict order, the process that is being replaced would take the failure at the end of the new list.
+      const isReplaced = knownVersion !== undefined && knownVersion !== version.version;
       // An earlier daemon may have ended between writing the files and the signal.
-      if (isChanged || hosts !== knownHosts) kept.signal("SIGHUP");
+      if (!isReplaced && (isChanged || hosts !== knownHosts)) kept.signal("SIGHUP");
       knownHosts = hosts;
+      knownVersion = version.version;
     },
     async waitUntilReady(signal) {
       if (kept !== undefined && (await unlessAborted(kept.settled(), signal))) return;
