@@ -1,5 +1,5 @@
 /**
- * Reads what Docker's engine is told about registries, so that an image arrives wherever `docker pull` works: its
+ * Reads the settings of Docker's engine for registries, so that an image arrives wherever `docker pull` works: its
  * `daemon.json`, and the folders `certs.d`, which Podman has too. Source: the package `registry` of moby/moby.
  */
 import { lookup } from "node:dns/promises";

@@ -32,7 +32,7 @@ interface FoundFile {
   readonly digest?: string;
   /** The file that it comes from. A part of an archive may be all that is sent. */
   readonly whole?: Pick<FoundFile, "read">;
-  /** A download is told its digest, so that the next comparison can do without it. */
+  /** A download gets its digest, so that the next comparison can do without it. */
   readonly onDigest?: (digest: string) => Promise<void>;
   /** Deletes a download that is no longer needed. */
   readonly remove?: () => Promise<void>;
