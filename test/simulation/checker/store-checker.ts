@@ -4,6 +4,7 @@
  */
 import { projectKind } from "#kinds/declared/project.ts";
 import { hasStopped, type Node } from "#model/cluster/node.ts";
+import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
 import { hasDifferences } from "#disks/rules/vm-disk-sets.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
@@ -81,7 +82,7 @@ export function checkStore(cluster: SimulatedCluster): void {
 /** It does not ask the scheduler, whose answer is what is being checked. */
 function certainlyFits(view: StoreView, { intent: { spec } }: Vm, node: Node): boolean {
   const hasRules = spec.constraints.length + spec.affinity.length + spec.antiAffinity.length > 0;
-  const isOpen = node.alive && !node.cordoned && !hasStopped(node);
+  const isOpen = isAnswering(node) && !node.cordoned && !hasStopped(node);
   return isOpen && !hasRules && view.allocation(node.id).vmCount === 0;
 }
 
