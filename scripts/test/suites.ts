@@ -1,8 +1,8 @@
 /**
  * Which command runs which test file, and what the file needs. A file belongs to the first suite that matches it.
  *
- *   level     command          on two cores
- *   "quick"   `npm test`       8 minutes    what every change needs
+ *   level     command          goal
+ *   "quick"   `npm test`       5 minutes    what every change needs
  *   "ci"      `.ci/run`        30 minutes   with `npm test` and the demo
  *   "long"    `npm run long`   90 minutes
  *   a set     `npm run long`   30 minutes   one set in each run
