@@ -149,8 +149,8 @@ export const faults: Readonly<Record<string, Fault>> = {
   full: {
     weight: 2,
     begin(_scene, { id, host }) {
-      host.setFull(true);
-      return { text: `the disk of ${id} is full`, end: () => host.setFull(false) };
+      host.setDrive("full");
+      return { text: `the disk of ${id} is full`, end: () => host.setDrive("well") };
     },
   },
   destruction: { weight: 1, begin: destroy },

@@ -1,13 +1,14 @@
 /** The files and servers of a copy on a simulated host. */
 import { BlixardError } from "#base/errors.ts";
 import type { Daemon } from "#runtime/simulated/daemon.ts";
-import { type DiskServer, type Host, requireUsable } from "#runtime/simulated/host-state.ts";
+import { type DiskServer, findWriteError, type Host, requireUsable } from "#runtime/simulated/host-state.ts";
 import type { DiskServers, ReceiverFiles, ReceiverPorts } from "../ports.ts";
 import { incomingName, LEASE_SERVER } from "../protocol/copy-session.ts";
 import { descriptionOf } from "../qemu/vm-description.ts";
 import { noSnapshots } from "../rules/vm-snapshot.ts";
 import { copiedDisksOf, guestSpecOf } from "../rules/vm-volumes.ts";
 import { deviceOf, factsOf } from "./block-device.ts";
+import { storageErrorOf } from "./drive.ts";
 import { type DiskFile, lastDescriptionOf, ROOT, syncFile, type VmDirectory, writeFile } from "./host-files.ts";
 import { changeFiles } from "./snapshots.ts";
 import { ensureDisks } from "./vm-disks.ts";
@@ -148,10 +149,12 @@ function createDiskServers(daemon: Daemon, vmId: string): DiskServers {
       return deviceOf({
         read: async () => (await reach()).file.data,
         async write(writes) {
+          await host.drive.awaitTurn(daemon.clock);
           const reached = await reach();
-          const isWritten = writes.every((write) => reached.write(write));
+          const errors = writes.values().map((write) => reached.write(write));
+          const error = errors.find((each) => each !== undefined);
           host.onEvent({ kind: "erased", what: `vms/${vmId}/${disk}` });
-          if (!isWritten) throw new BlixardError("DISK_FULL", "the simulated disk is full");
+          if (error !== undefined) throw storageErrorOf(error);
         },
       });
     },
@@ -180,11 +183,13 @@ function createServer(host: Host, file: DiskFile): DiskServer {
     get isStalled() {
       return host.isStarved;
     },
+    delays: (waitedMs) => host.drive.delays(waitedMs),
     write(write) {
-      if (host.happens("disk_is_full")) return false;
+      const error = findWriteError(host);
+      if (error !== undefined) return error;
       writeFile(file, write);
       syncFile(file);
-      return true;
+      return undefined;
     },
   };
 }

@@ -21,6 +21,8 @@ interface Connection {
   readonly listener: ServerListener;
   /** The other host has not got these yet. */
   readonly unsent: MemoryWrite[];
+  /** The server has waited for its drive since then. */
+  waitingSinceMs?: number | undefined;
   closedAtMs?: number;
 }
 
@@ -121,13 +123,19 @@ export class MemoryRelay {
     clock.delay(RESEND_MS, this.#power).then(resend, () => undefined);
   }
 
-  #deliver({ server, listener, unsent }: Connection): void {
+  #deliver(connection: Connection): void {
+    const { server, listener, unsent } = connection;
+    if (unsent.length > 0 && server?.hasEnded === false) {
+      const nowMs = this.#host.clock.monotonicMs();
+      if (server.delays(nowMs - (connection.waitingSinceMs ??= nowMs))) return;
+    }
+    connection.waitingSinceMs = undefined;
     for (const write of unsent.splice(0)) {
       if (server?.hasEnded !== false) break;
-      const isWritten = server.write(write);
+      const error = server.write(write);
       if (!this.isAlive) continue;
-      if (isWritten) listener.onConfirmed(write.id);
-      else listener.onFailed("its disk is full");
+      if (error === undefined) listener.onConfirmed(write.id);
+      else listener.onFailed(error.reason === "disk_full" ? "its disk is full" : error.message);
     }
     if (this.isAlive && server?.hasEnded === true) listener.onFailed();
   }

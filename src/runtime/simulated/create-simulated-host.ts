@@ -10,6 +10,7 @@ import { endUse, type Host } from "./host-state.ts";
 import { startSimulatedGuardian } from "./simulated-guardian.ts";
 import { EMPTY, type SimulatedHost, type SimulatedHostOptions } from "./simulated-host.ts";
 import { dataWith } from "#disks/memory/disk-data.ts";
+import { Drive } from "#disks/memory/drive.ts";
 
 export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHost {
   const { clock } = options;
@@ -17,8 +18,8 @@ export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHos
   const host: Host<Guest> = {
     ...options,
     durationOf: options.durationOf ?? (() => 0),
-    happens: (fault) => (fault === "disk_is_full" && host.isFull) || options.happens?.(fault) === true,
-    isFull: false,
+    happens: options.happens ?? (() => false),
+    drive: new Drive(),
     isStarved: false,
     onEvent: options.onEvent ?? (() => undefined),
     files: new HostFiles(clock),
@@ -98,9 +99,12 @@ export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHos
       // A job that only verifies a backup has no file for it.
       if (host.parts.has(to)) overwriteFile(fileOfPart(host, to), dataWith(content));
     },
-    setFull(isFull) {
-      host.isFull = isFull;
-      if (!isFull) for (const guest of host.guests.values()) guest.repairDisk();
+    setDrive(state) {
+      host.drive.state = state;
+      if (host.drive.writeError === undefined) for (const guest of host.guests.values()) guest.repairDisk();
+    },
+    get driveState() {
+      return host.drive.state;
     },
     setStarved: (isStarved) => void (host.isStarved = isStarved),
     killCopyProcesses,

@@ -1,9 +1,10 @@
 /** One daemon acts on its simulated host through these waits, so that it can be killed between any two steps. */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
+import { storageErrorOf } from "#disks/memory/drive.ts";
 import { GuestEndedError } from "#disks/protocol/volumes.ts";
 import type { Guest } from "./guest.ts";
-import { endUse, type Host } from "./host-state.ts";
+import { endUse, findWriteError, type Host } from "./host-state.ts";
 import type { SimulatedWork } from "./simulated-host.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { createVmQueues } from "../vm-queues.ts";
@@ -27,7 +28,14 @@ export class Daemon {
 
   /** Every effect follows such a wait, so a daemon that was killed has no further effects. */
   wait(work: SimulatedWork, signal?: AbortSignal): Promise<void> {
-    return this.clock.delay(this.host.durationOf(work), signal);
+    const waited = this.clock.delay(this.host.durationOf(work), signal);
+    return work === "file" ? waited.then(() => this.#changeFile(signal)) : waited;
+  }
+
+  async #changeFile(signal: AbortSignal | undefined): Promise<void> {
+    const { drive } = this.host;
+    await drive.awaitTurn(this.clock, signal);
+    if (drive.writeError?.reason === "disk_error") throw storageErrorOf(drive.writeError);
   }
 
   /** Call this before each durable change. */
@@ -39,7 +47,8 @@ export class Daemon {
   /** Call this instead if the change needs space. */
   async beforeGrowth(signal?: AbortSignal): Promise<void> {
     await this.beforeChange(signal);
-    if (this.host.happens("disk_is_full")) throw new BlixardError("DISK_FULL", "the simulated disk is full");
+    const error = findWriteError(this.host);
+    if (error !== undefined) throw storageErrorOf(error);
   }
 
   async callGuardian(): Promise<void> {

@@ -254,9 +254,21 @@ export class Guest implements SimulatedGuest {
 
   write(contentOf: (disk: GuestDisk) => number, { sync }: { readonly sync: boolean }): void {
     if (this.state !== "ready" || this.#waiting !== undefined || this.#host.reach === undefined) return;
+    const { drive, clock } = this.#host;
+    if (!drive.delays() || this.openDisks.size === 0) return this.#writeNow(contentOf, sync);
+    this.#waiting = { sinceMs: clock.monotonicMs(), sync };
+    const goOn = (): void => {
+      this.#waiting = undefined;
+      if (this.state === "ready") this.#writeNow(contentOf, sync);
+      this.#proceed();
+    };
+    drive.awaitTurn(clock, this.lifetime).then(goOn, () => undefined);
+  }
+
+  #writeNow(contentOf: (disk: GuestDisk) => number, sync: boolean): void {
     const [firstDisk] = this.openDisks.keys();
-    if (this.#host.isFull && firstDisk !== undefined)
-      return this.failDisk({ reason: "disk_full", disk: firstDisk, message: "No space left on device" });
+    const { writeError } = this.#host.drive;
+    if (writeError !== undefined && firstDisk !== undefined) return this.failDisk({ ...writeError, disk: firstDisk });
     const planned = [...this.openDisks.values()].map((disk) => {
       const { file, changedBlocks: _changed, ...seen } = disk;
       const content = contentOf(seen);

@@ -3,6 +3,7 @@ import { BlixardError } from "#base/errors.ts";
 import type { NodeLease } from "#model/cluster/guest-lease.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { MemoryLogFiles } from "../log-files.ts";
+import { type Drive, NO_SPACE, type WriteError } from "#disks/memory/drive.ts";
 import type { DiskFile, HostFiles } from "#disks/memory/host-files.ts";
 import type { SimulatedGuardian } from "./simulated-guardian.ts";
 import type { HostEvent, ServedFile, SimulatedGuest, SimulatedHostOptions } from "./simulated-host.ts";
@@ -20,7 +21,7 @@ export interface Host<Guest = SimulatedGuest> extends SimulatedHostOptions {
   readonly diskServers: Map<string, Map<string, DiskServer>>;
   /** It is aborted and replaced when the host loses its power. */
   power: AbortController;
-  isFull: boolean;
+  readonly drive: Drive;
   isStarved: boolean;
   /** Each VM has at most one reading or restore. */
   readonly uses: Map<string, DiskUse>;
@@ -52,6 +53,11 @@ export function endUse({ uses, files }: Host, vmId: string, reason: string): voi
   uses.delete(vmId);
   const folder = files.vms.get(vmId)?.files;
   for (const name of folder?.keys() ?? []) if (name.startsWith("restore/")) folder?.delete(name);
+}
+
+/** Returns the error of a write that needs space. */
+export function findWriteError({ drive, happens }: Host): WriteError | undefined {
+  return drive.writeError ?? (happens("disk_is_full") ? NO_SPACE : undefined);
 }
 
 export function requireUsable(file: DiskFile | undefined, name: string): DiskFile {

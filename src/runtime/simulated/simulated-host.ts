@@ -51,6 +51,14 @@ export type SimulatedWork = "call" | "file" | "launch" | "boot" | "shutdown" | "
 
 export type SimulatedFault = "launch_fails" | "boot_hangs" | "shutdown_is_ignored" | "call_fails" | "disk_is_full";
 
+/**
+ * - `failing`: every write and every change of a file fails, and a guest that writes is halted.
+ * - `full`: that holds only for what needs space.
+ * - `hanging`: writes and changes wait until the state changes.
+ * - `crawling`: each of them takes `CRAWL_MS`.
+ */
+export type DriveState = "well" | "failing" | "full" | "hanging" | "crawling";
+
 export type HostEvent =
   /** A guest can now read and write these disks. After `boot`, `resume` and `arrival`, they are all that it has. */
   | {
@@ -121,10 +129,12 @@ export interface ServedFile {
   readonly hasEnded: boolean;
   /** It gets no processor time. */
   readonly isStalled: boolean;
+  /** Says whether the drive lets a write wait on that has waited for this long. */
+  delays(waitedMs: number): boolean;
   /** A client connects. The result disconnects it, and the server ends with the last one. */
   connect(): () => void;
-  /** Writes and syncs a block. Returns false if the disk is full. */
-  write(write: { readonly index: number; readonly block: Block }): boolean;
+  /** Writes and syncs a block. Returns the error of the drive, if it refuses. */
+  write(write: { readonly index: number; readonly block: Block }): Omit<DiskFault, "disk"> | undefined;
 }
 
 /** A block of a simulated disk. */
@@ -168,8 +178,9 @@ export interface SimulatedHost {
   /** Reads this part as a backup does. @throws BlixardError BACKUP_INTERRUPTED if the reading has given way */
   readPart(part: PartSource): number;
   writePart(part: PartDestination, content: number): void;
-  /** While the disk is full, no file can grow, copies refuse writes, and a guest that writes is halted. */
-  setFull(isFull: boolean): void;
+  /** The state outlives a power cut. Guests that the drive has halted run again as soon as it refuses no writes. */
+  setDrive(state: DriveState): void;
+  readonly driveState: DriveState;
   /** Meanwhile, the servers of copies get no processor time. The kernel still answers. */
   setStarved(isStarved: boolean): void;
   /** The relays and the servers of copies crash. */

@@ -355,9 +355,9 @@ describe("a VM that has a complete copy", () => {
     const diskCopy = await copyOf(scene);
     for (const { host } of [first, second]) host.killCopyProcesses();
     await scene.pass(5_000);
-    second.host.setFull(true);
+    second.host.setDrive("full");
     await scene.pass(10_000);
-    second.host.setFull(false);
+    second.host.setDrive("well");
     await scene.pass(60_000);
     await scene.expectVm("db", { state: "running", diskCopy });
     assert.deepEqual(contentsOn(second), contentsOn(first));
