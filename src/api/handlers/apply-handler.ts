@@ -117,6 +117,9 @@ export function createApplyHandler(ports: ServerPorts): ServiceImpl<typeof Apply
       );
       return { applies: found.slice(0, historyLimits.applies).map(applyOf) };
     },
+    listStacks() {
+      throw new BlixardError("INTERNAL", "stacks are not stored yet");
+    },
     async getApply({ id, knownChanges }, { values, signal }) {
       const principal = principalOf(values);
       const record = await applies.find(id, signal);

@@ -9,6 +9,8 @@ import { file_blixard_v1_image } from "./image_pb.ts";
 import { file_blixard_v1_method_rules } from "./method_rules_pb.ts";
 import type { Change } from "./object_pb.ts";
 import { file_blixard_v1_object } from "./object_pb.ts";
+import type { Stack, StackNameSource, StackService } from "./stack_pb.ts";
+import { file_blixard_v1_stack } from "./stack_pb.ts";
 import type { CredentialMark, Vm, VmSpec } from "./vm_pb.ts";
 import { file_blixard_v1_vm } from "./vm_pb.ts";
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
@@ -19,7 +21,7 @@ import type { JsonObject, Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/apply.proto.
  */
 export const file_blixard_v1_apply: GenFile = /*@__PURE__*/
-  fileDesc("ChZibGl4YXJkL3YxL2FwcGx5LnByb3RvEgpibGl4YXJkLnYxIpYBCgtEaWZmUmVxdWVzdBIpCgZoZWFkZXIYASABKAsyFy5ibGl4YXJkLnYxLkFwcGx5SGVhZGVySAASMAoMZGVjbGFyYXRpb25zGAIgASgLMhguYmxpeGFyZC52MS5EZWNsYXJhdGlvbnNIABIPCgdwcm9qZWN0GAMgASgJEg4KBXByb29mGOgHIAEoDEIJCgdtZXNzYWdlIjMKDERpZmZSZXNwb25zZRIjCgRwbGFuGAEgASgLMhUuYmxpeGFyZC52MS5BcHBseVBsYW4ilwEKDEFwcGx5UmVxdWVzdBIpCgZoZWFkZXIYASABKAsyFy5ibGl4YXJkLnYxLkFwcGx5SGVhZGVySAASMAoMZGVjbGFyYXRpb25zGAIgASgLMhguYmxpeGFyZC52MS5EZWNsYXJhdGlvbnNIABIPCgdwcm9qZWN0GAMgASgJEg4KBXByb29mGOgHIAEoDEIJCgdtZXNzYWdlIlYKDUFwcGx5UmVzcG9uc2USIwoEcGxhbhgBIAEoCzIVLmJsaXhhcmQudjEuQXBwbHlQbGFuEiAKBWFwcGx5GAIgASgLMhEuYmxpeGFyZC52MS5BcHBseSKwAwoFQXBwbHkSCgoCaWQYASABKAkSDAoEZmlsZRgCIAEoCRIQCghwcm9qZWN0cxgDIAMoCRIjCgdjcmVhdGVkGAQgASgLMhIuYmxpeGFyZC52MS5DaGFuZ2USJQoFc3RhdGUYBSABKA4yFi5ibGl4YXJkLnYxLkFwcGx5U3RhdGUSEAoIcHJvZ3Jlc3MYBiABKAkSKQoHZmFpbHVyZRgHIAEoCzIYLmJsaXhhcmQudjEuQXBwbHlGYWlsdXJlEiwKCGVuZF90aW1lGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIUCgxjaGFuZ2VfY291bnQYCSABKA0SHgoRZmlyc3RfY2hhbmdlX2JhY2sYCiABKA1IAIgBARIXCg9yZW1haW5pbmdfY291bnQYCyABKA0SEAoIam9iX3J1bnMYDCADKAkSDQoFbm90ZXMYDSADKAkSFwoPaXNfb25fcHJvYmF0aW9uGA4gASgIEg4KBnVuZG9lcxgPIAEoCRIVCg1jYW5fYmVfdW5kb25lGBAgASgIQhQKEl9maXJzdF9jaGFuZ2VfYmFjayKfAQoMQXBwbHlGYWlsdXJlEg8KB21lc3NhZ2UYASABKAkSDAoEY29kZRgCIAEoCRIMCgRoaW50GAMgASgJEhIKCmxvZ19zb3VyY2UYBCABKAkSEwoLbG9nX3ZlcnNpb24YBSABKA0SDwoHcHJvamVjdBgGIAEoCRIoCgR0aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCI0Cg9HZXRBcHBseVJlcXVlc3QSCgoCaWQYASABKAkSFQoNa25vd25fY2hhbmdlcxgCIAEoDSJgChBHZXRBcHBseVJlc3BvbnNlEiAKBWFwcGx5GAEgASgLMhEuYmxpeGFyZC52MS5BcHBseRIqCgdjaGFuZ2VzGAIgAygLMhkuYmxpeGFyZC52MS5QbGFubmVkQ2hhbmdlIjsKEkxpc3RBcHBsaWVzUmVxdWVzdBIPCgdwcm9qZWN0GAEgASgJEhQKDGFsbF9wcm9qZWN0cxgCIAEoCCI5ChNMaXN0QXBwbGllc1Jlc3BvbnNlEiIKB2FwcGxpZXMYASADKAsyES5ibGl4YXJkLnYxLkFwcGx5IocBChBVbmRvQXBwbHlSZXF1ZXN0Eg8KB3Byb2plY3QYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJEgoKAmlkGAMgASgJEhkKEXJlcGxhY2Vfcm9vdF9kaXNrGAQgASgIEhQKDGRlbGV0ZV9kaXNrcxgFIAEoCBIPCgdkcnlfcnVuGAYgASgIIsICCgtBcHBseUhlYWRlchIMCgRuYW1lGAEgASgJEgsKA3NldBgCIAEoCRIQCghsb2NhdGlvbhgDIAEoCRINCgVwcnVuZRgEIAEoCBIVCg1kZWZlcl9wcnVuaW5nGAUgASgIEhkKEXJlcGxhY2Vfcm9vdF9kaXNrGAYgASgIEhQKDGRlbGV0ZV9kaXNrcxgHIAEoCBIYChBvbmx5X2lmX2NvbXBsZXRlGAggASgIEhQKDHN3YXBfdm9sdW1lcxgJIAEoCBIPCgdyZXN0YXJ0GAogASgIEhcKD2ZvbGRlcl9sb2NhdGlvbhgLIAEoCRIbChNyZXBvc2l0b3J5X2xvY2F0aW9uGAwgASgJEhMKC2tlZXBfZmFpbGVkGBQgASgIEhEKCXBydW5lX2FsbBgVIAEoCBIQCgh3aXRoZHJhdxgWIAEoCCI2CgxEZWNsYXJhdGlvbnMSJgoFaXRlbXMYASADKAsyFy5ibGl4YXJkLnYxLkRlY2xhcmF0aW9uIsMECgtEZWNsYXJhdGlvbhIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSJwoCdm0YAyABKAsyGS5ibGl4YXJkLnYxLlZtRGVjbGFyYXRpb25IABIoCgVpbWFnZRgEIAEoCzIXLmJsaXhhcmQudjEuSW1hZ2VTb3VyY2VIABItCgh0ZW1wbGF0ZRgFIAEoCzIZLmJsaXhhcmQudjEuVm1EZWNsYXJhdGlvbkgAEi8KBm9iamVjdBgGIAEoCzIdLmJsaXhhcmQudjEuT2JqZWN0RGVjbGFyYXRpb25IABIMCgRmaWxlGAcgASgJEkgKEXNlY3JldF9yZWZlcmVuY2VzGAggAygLMi0uYmxpeGFyZC52MS5EZWNsYXJhdGlvbi5TZWNyZXRSZWZlcmVuY2VzRW50cnkSGQoRbGl0ZXJhbF92YXJpYWJsZXMYCSADKAkSFAoMaGlkZGVuX3RleHRzGAogAygJEjQKEGNyZWRlbnRpYWxfbWFya3MYHiADKAsyGi5ibGl4YXJkLnYxLkNyZWRlbnRpYWxNYXJrEjEKBWFmdGVyGBQgAygLMiIuYmxpeGFyZC52MS5EZWNsYXJhdGlvbi5BZnRlckVudHJ5GjcKFVNlY3JldFJlZmVyZW5jZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBGiwKCkFmdGVyRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUIJCgdjb250ZW50IlQKDVZtRGVjbGFyYXRpb24SIAoEc3BlYxgBIAEoCzISLmJsaXhhcmQudjEuVm1TcGVjEhAKCHRlbXBsYXRlGAIgASgJEg8KB3N0b3BwZWQYAyABKAgisgEKEU9iamVjdERlY2xhcmF0aW9uEgwKBGtpbmQYASABKAkSOQoGbGFiZWxzGAIgAygLMikuYmxpeGFyZC52MS5PYmplY3REZWNsYXJhdGlvbi5MYWJlbHNFbnRyeRIlCgRzcGVjGAMgASgLMhcuZ29vZ2xlLnByb3RvYnVmLlN0cnVjdBotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIswCCglBcHBseVBsYW4SKgoHY2hhbmdlcxgBIAMoCzIZLmJsaXhhcmQudjEuUGxhbm5lZENoYW5nZRIRCgl1bmNoYW5nZWQYAiABKA0SKgoIcHJvYmxlbXMYAyADKAsyGC5ibGl4YXJkLnYxLkFwcGx5UHJvYmxlbRIlCg11bnNldHRsZWRfdm1zGAQgAygLMg4uYmxpeGFyZC52MS5WbRIUCgxhcHBsaWVkX2Zyb20YBSABKAkSDQoFd2FpdHMYBiADKAkSFgoObWlzc2luZ19jb3BpZXMYByADKAkSEAoId2FybmluZ3MYCCADKAkSFgoOcmVzdGFydF9yZWFzb24YCSABKAkSLQoIdmVyc2lvbnMYCiADKAsyGy5ibGl4YXJkLnYxLkRlY2xhcmVkVmVyc2lvbhIXCg9sZWF2aW5nX21lbWJlcnMYCyADKAkiQQoPRGVjbGFyZWRWZXJzaW9uEg8KB3Byb2plY3QYASABKAkSDQoFZ3JvdXAYAiABKAkSDgoGbnVtYmVyGAMgASgNIv4CCg1QbGFubmVkQ2hhbmdlEg4KBmFjdGlvbhgBIAEoCRIMCgRraW5kGAIgASgJEg8KB3Byb2plY3QYAyABKAkSDAoEbmFtZRgEIAEoCRIYCgtkZWNsYXJhdGlvbhgFIAEoDUgAiAEBEi0KBmZpZWxkcxgGIAMoCzIXLmJsaXhhcmQudjEuRmllbGRDaGFuZ2VCBIDLGAESLQoGYmVmb3JlGAcgASgLMhcuYmxpeGFyZC52MS5EZWNsYXJhdGlvbkIEgMsYARIsCgVhZnRlchgIIAEoCzIXLmJsaXhhcmQudjEuRGVjbGFyYXRpb25CBIDLGAESEgoKbG9zdF9kaXNrcxgJIAMoCRIMCgRkb25lGAogASgIEg4KBnJlYXNvbhgLIAEoCRIRCgl3YWl0c19mb3IYDCABKAkSEAoId2FybmluZ3MYDSADKAkSDQoFbm90ZXMYDiADKAkSFAoMc3dhcHNfdm9sdW1lGA8gASgIQg4KDF9kZWNsYXJhdGlvbiJ+CgtGaWVsZENoYW5nZRIMCgRuYW1lGAEgASgJEgwKBGNvc3QYAiABKAkSDgoGc2VjcmV0GAMgASgIEi0KCXZhcmlhYmxlcxgEIAMoCzIaLmJsaXhhcmQudjEuVmFyaWFibGVDaGFuZ2USFAoMZmlsZV9jaGFuZ2VzGAogAygJInMKDlZhcmlhYmxlQ2hhbmdlEgwKBG5hbWUYASABKAkSKQoGYmVmb3JlGAIgASgLMhkuYmxpeGFyZC52MS5WYXJpYWJsZVZhbHVlEigKBWFmdGVyGAMgASgLMhkuYmxpeGFyZC52MS5WYXJpYWJsZVZhbHVlIi0KDVZhcmlhYmxlVmFsdWUSDAoEdGV4dBgBIAEoCRIOCgZoaWRkZW4YAiABKAgidAoMQXBwbHlQcm9ibGVtEhgKC2RlY2xhcmF0aW9uGAEgASgNSACIAQESDQoFZmllbGQYAiABKAkSDAoEY29kZRgDIAEoCRIPCgdtZXNzYWdlGAQgASgJEgwKBGhpbnQYBSABKAlCDgoMX2RlY2xhcmF0aW9uIjYKDUV4cG9ydFJlcXVlc3QSDwoHcHJvamVjdBgBIAEoCRIUCgxhbGxfcHJvamVjdHMYAiABKAgiPwoORXhwb3J0UmVzcG9uc2USLQoMZGVjbGFyYXRpb25zGAEgAygLMhcuYmxpeGFyZC52MS5EZWNsYXJhdGlvbiqTAgoKQXBwbHlTdGF0ZRIbChdBUFBMWV9TVEFURV9VTlNQRUNJRklFRBAAEhcKE0FQUExZX1NUQVRFX1dSSVRJTkcQARIZChVBUFBMWV9TVEFURV9SRUxFQVNJTkcQAhIXChNBUFBMWV9TVEFURV9DT1BZSU5HEAMSFwoTQVBQTFlfU1RBVEVfUFJVTklORxAEEhkKFUFQUExZX1NUQVRFX1NVQ0NFRURFRBAFEhoKFkFQUExZX1NUQVRFX0dPSU5HX0JBQ0sQBhIZChVBUFBMWV9TVEFURV9XRU5UX0JBQ0sQBxIWChJBUFBMWV9TVEFURV9GQUlMRUQQCBIYChRBUFBMWV9TVEFURV9SRVBMQUNFRBAJMusDCgxBcHBseVNlcnZpY2USRQoERGlmZhIXLmJsaXhhcmQudjEuRGlmZlJlcXVlc3QaGC5ibGl4YXJkLnYxLkRpZmZSZXNwb25zZSII+soYBAgDKAIoARJMCgVBcHBseRIYLmJsaXhhcmQudjEuQXBwbHlSZXF1ZXN0GhkuYmxpeGFyZC52MS5BcHBseVJlc3BvbnNlIgz6yhgICAMQASABKAIoARJRCghHZXRBcHBseRIbLmJsaXhhcmQudjEuR2V0QXBwbHlSZXF1ZXN0GhwuYmxpeGFyZC52MS5HZXRBcHBseVJlc3BvbnNlIgr6yhgGCAIYASgCElYKC0xpc3RBcHBsaWVzEh4uYmxpeGFyZC52MS5MaXN0QXBwbGllc1JlcXVlc3QaHy5ibGl4YXJkLnYxLkxpc3RBcHBsaWVzUmVzcG9uc2UiBvrKGAIIAhJQCglVbmRvQXBwbHkSHC5ibGl4YXJkLnYxLlVuZG9BcHBseVJlcXVlc3QaGS5ibGl4YXJkLnYxLkFwcGx5UmVzcG9uc2UiCvrKGAYIAxABIAESSQoGRXhwb3J0EhkuYmxpeGFyZC52MS5FeHBvcnRSZXF1ZXN0GhouYmxpeGFyZC52MS5FeHBvcnRSZXNwb25zZSIG+soYAggDMAFiBnByb3RvMw", [file_blixard_v1_image, file_blixard_v1_method_rules, file_blixard_v1_object, file_blixard_v1_vm, file_google_protobuf_struct, file_google_protobuf_timestamp]);
+  fileDesc("ChZibGl4YXJkL3YxL2FwcGx5LnByb3RvEgpibGl4YXJkLnYxIpYBCgtEaWZmUmVxdWVzdBIpCgZoZWFkZXIYASABKAsyFy5ibGl4YXJkLnYxLkFwcGx5SGVhZGVySAASMAoMZGVjbGFyYXRpb25zGAIgASgLMhguYmxpeGFyZC52MS5EZWNsYXJhdGlvbnNIABIPCgdwcm9qZWN0GAMgASgJEg4KBXByb29mGOgHIAEoDEIJCgdtZXNzYWdlIjMKDERpZmZSZXNwb25zZRIjCgRwbGFuGAEgASgLMhUuYmxpeGFyZC52MS5BcHBseVBsYW4ilwEKDEFwcGx5UmVxdWVzdBIpCgZoZWFkZXIYASABKAsyFy5ibGl4YXJkLnYxLkFwcGx5SGVhZGVySAASMAoMZGVjbGFyYXRpb25zGAIgASgLMhguYmxpeGFyZC52MS5EZWNsYXJhdGlvbnNIABIPCgdwcm9qZWN0GAMgASgJEg4KBXByb29mGOgHIAEoDEIJCgdtZXNzYWdlIlYKDUFwcGx5UmVzcG9uc2USIwoEcGxhbhgBIAEoCzIVLmJsaXhhcmQudjEuQXBwbHlQbGFuEiAKBWFwcGx5GAIgASgLMhEuYmxpeGFyZC52MS5BcHBseSLRAwoFQXBwbHkSCgoCaWQYASABKAkSDAoEZmlsZRgCIAEoCRIQCghwcm9qZWN0cxgDIAMoCRIjCgdjcmVhdGVkGAQgASgLMhIuYmxpeGFyZC52MS5DaGFuZ2USJQoFc3RhdGUYBSABKA4yFi5ibGl4YXJkLnYxLkFwcGx5U3RhdGUSEAoIcHJvZ3Jlc3MYBiABKAkSKQoHZmFpbHVyZRgHIAEoCzIYLmJsaXhhcmQudjEuQXBwbHlGYWlsdXJlEiwKCGVuZF90aW1lGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIUCgxjaGFuZ2VfY291bnQYCSABKA0SHgoRZmlyc3RfY2hhbmdlX2JhY2sYCiABKA1IAIgBARIXCg9yZW1haW5pbmdfY291bnQYCyABKA0SEAoIam9iX3J1bnMYDCADKAkSDQoFbm90ZXMYDSADKAkSFwoPaXNfb25fcHJvYmF0aW9uGA4gASgIEg4KBnVuZG9lcxgPIAEoCRIVCg1jYW5fYmVfdW5kb25lGBAgASgIEg0KBXN0YWNrGFAgASgJEhAKCHN0YWNrX2lkGFEgASgJQhQKEl9maXJzdF9jaGFuZ2VfYmFjayKfAQoMQXBwbHlGYWlsdXJlEg8KB21lc3NhZ2UYASABKAkSDAoEY29kZRgCIAEoCRIMCgRoaW50GAMgASgJEhIKCmxvZ19zb3VyY2UYBCABKAkSEwoLbG9nX3ZlcnNpb24YBSABKA0SDwoHcHJvamVjdBgGIAEoCRIoCgR0aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCI0Cg9HZXRBcHBseVJlcXVlc3QSCgoCaWQYASABKAkSFQoNa25vd25fY2hhbmdlcxgCIAEoDSJgChBHZXRBcHBseVJlc3BvbnNlEiAKBWFwcGx5GAEgASgLMhEuYmxpeGFyZC52MS5BcHBseRIqCgdjaGFuZ2VzGAIgAygLMhkuYmxpeGFyZC52MS5QbGFubmVkQ2hhbmdlIjsKEkxpc3RBcHBsaWVzUmVxdWVzdBIPCgdwcm9qZWN0GAEgASgJEhQKDGFsbF9wcm9qZWN0cxgCIAEoCCI5ChNMaXN0QXBwbGllc1Jlc3BvbnNlEiIKB2FwcGxpZXMYASADKAsyES5ibGl4YXJkLnYxLkFwcGx5IpYBChBVbmRvQXBwbHlSZXF1ZXN0Eg8KB3Byb2plY3QYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJEgoKAmlkGAMgASgJEhkKEXJlcGxhY2Vfcm9vdF9kaXNrGAQgASgIEhQKDGRlbGV0ZV9kaXNrcxgFIAEoCBIPCgdkcnlfcnVuGAYgASgIEg0KBXN0YWNrGFAgASgJIrMBChFMaXN0U3RhY2tzUmVxdWVzdBIPCgdwcm9qZWN0GAEgASgJEhQKDGFsbF9wcm9qZWN0cxgCIAEoCBIMCgRuYW1lGAMgASgJEiUKBGZpbGUYBCABKAsyFy5ibGl4YXJkLnYxLkFwcGx5SGVhZGVyEioKCHNlcnZpY2VzGAUgAygLMhguYmxpeGFyZC52MS5TdGFja1NlcnZpY2USFgoOd2l0aG91dF9zdGF0dXMYBiABKAgiWwoSTGlzdFN0YWNrc1Jlc3BvbnNlEiEKBnN0YWNrcxgBIAMoCzIRLmJsaXhhcmQudjEuU3RhY2sSIgoHc2ltaWxhchgCIAMoCzIRLmJsaXhhcmQudjEuU3RhY2siswMKC0FwcGx5SGVhZGVyEgwKBG5hbWUYASABKAkSCwoDc2V0GAIgASgJEhAKCGxvY2F0aW9uGAMgASgJEg0KBXBydW5lGAQgASgIEhUKDWRlZmVyX3BydW5pbmcYBSABKAgSGQoRcmVwbGFjZV9yb290X2Rpc2sYBiABKAgSFAoMZGVsZXRlX2Rpc2tzGAcgASgIEhgKEG9ubHlfaWZfY29tcGxldGUYCCABKAgSFAoMc3dhcF92b2x1bWVzGAkgASgIEg8KB3Jlc3RhcnQYCiABKAgSFwoPZm9sZGVyX2xvY2F0aW9uGAsgASgJEhsKE3JlcG9zaXRvcnlfbG9jYXRpb24YDCABKAkSEwoLa2VlcF9mYWlsZWQYFCABKAgSEQoJcHJ1bmVfYWxsGBUgASgIEhAKCHdpdGhkcmF3GBYgASgIEisKB2NvbXBvc2UYUCABKAsyGi5ibGl4YXJkLnYxLkNvbXBvc2VQcm9qZWN0EgwKBGhvc3QYUSABKAkSDAoEcGF0aBhSIAEoCRIQCghzdGFja19pZBhTIAEoCRIUCgxrZWVwX3ZvbHVtZXMYVCABKAgieQoOQ29tcG9zZVByb2plY3QSDAoEbmFtZRgBIAEoCRIwCgtuYW1lX3NvdXJjZRgCIAEoDjIbLmJsaXhhcmQudjEuU3RhY2tOYW1lU291cmNlEhEKCWZvbGRlcl9pZBgDIAEoCRIUCgxndWVzc2VkX25hbWUYBCABKAkiYgoMRGVjbGFyYXRpb25zEiYKBWl0ZW1zGAEgAygLMhcuYmxpeGFyZC52MS5EZWNsYXJhdGlvbhIqCghzZXJ2aWNlcxhQIAMoCzIYLmJsaXhhcmQudjEuU3RhY2tTZXJ2aWNlIsMECgtEZWNsYXJhdGlvbhIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSJwoCdm0YAyABKAsyGS5ibGl4YXJkLnYxLlZtRGVjbGFyYXRpb25IABIoCgVpbWFnZRgEIAEoCzIXLmJsaXhhcmQudjEuSW1hZ2VTb3VyY2VIABItCgh0ZW1wbGF0ZRgFIAEoCzIZLmJsaXhhcmQudjEuVm1EZWNsYXJhdGlvbkgAEi8KBm9iamVjdBgGIAEoCzIdLmJsaXhhcmQudjEuT2JqZWN0RGVjbGFyYXRpb25IABIMCgRmaWxlGAcgASgJEkgKEXNlY3JldF9yZWZlcmVuY2VzGAggAygLMi0uYmxpeGFyZC52MS5EZWNsYXJhdGlvbi5TZWNyZXRSZWZlcmVuY2VzRW50cnkSGQoRbGl0ZXJhbF92YXJpYWJsZXMYCSADKAkSFAoMaGlkZGVuX3RleHRzGAogAygJEjQKEGNyZWRlbnRpYWxfbWFya3MYHiADKAsyGi5ibGl4YXJkLnYxLkNyZWRlbnRpYWxNYXJrEjEKBWFmdGVyGBQgAygLMiIuYmxpeGFyZC52MS5EZWNsYXJhdGlvbi5BZnRlckVudHJ5GjcKFVNlY3JldFJlZmVyZW5jZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBGiwKCkFmdGVyRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUIJCgdjb250ZW50IlQKDVZtRGVjbGFyYXRpb24SIAoEc3BlYxgBIAEoCzISLmJsaXhhcmQudjEuVm1TcGVjEhAKCHRlbXBsYXRlGAIgASgJEg8KB3N0b3BwZWQYAyABKAgisgEKEU9iamVjdERlY2xhcmF0aW9uEgwKBGtpbmQYASABKAkSOQoGbGFiZWxzGAIgAygLMikuYmxpeGFyZC52MS5PYmplY3REZWNsYXJhdGlvbi5MYWJlbHNFbnRyeRIlCgRzcGVjGAMgASgLMhcuZ29vZ2xlLnByb3RvYnVmLlN0cnVjdBotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIswCCglBcHBseVBsYW4SKgoHY2hhbmdlcxgBIAMoCzIZLmJsaXhhcmQudjEuUGxhbm5lZENoYW5nZRIRCgl1bmNoYW5nZWQYAiABKA0SKgoIcHJvYmxlbXMYAyADKAsyGC5ibGl4YXJkLnYxLkFwcGx5UHJvYmxlbRIlCg11bnNldHRsZWRfdm1zGAQgAygLMg4uYmxpeGFyZC52MS5WbRIUCgxhcHBsaWVkX2Zyb20YBSABKAkSDQoFd2FpdHMYBiADKAkSFgoObWlzc2luZ19jb3BpZXMYByADKAkSEAoId2FybmluZ3MYCCADKAkSFgoOcmVzdGFydF9yZWFzb24YCSABKAkSLQoIdmVyc2lvbnMYCiADKAsyGy5ibGl4YXJkLnYxLkRlY2xhcmVkVmVyc2lvbhIXCg9sZWF2aW5nX21lbWJlcnMYCyADKAkiQQoPRGVjbGFyZWRWZXJzaW9uEg8KB3Byb2plY3QYASABKAkSDQoFZ3JvdXAYAiABKAkSDgoGbnVtYmVyGAMgASgNIv4CCg1QbGFubmVkQ2hhbmdlEg4KBmFjdGlvbhgBIAEoCRIMCgRraW5kGAIgASgJEg8KB3Byb2plY3QYAyABKAkSDAoEbmFtZRgEIAEoCRIYCgtkZWNsYXJhdGlvbhgFIAEoDUgAiAEBEi0KBmZpZWxkcxgGIAMoCzIXLmJsaXhhcmQudjEuRmllbGRDaGFuZ2VCBIDLGAESLQoGYmVmb3JlGAcgASgLMhcuYmxpeGFyZC52MS5EZWNsYXJhdGlvbkIEgMsYARIsCgVhZnRlchgIIAEoCzIXLmJsaXhhcmQudjEuRGVjbGFyYXRpb25CBIDLGAESEgoKbG9zdF9kaXNrcxgJIAMoCRIMCgRkb25lGAogASgIEg4KBnJlYXNvbhgLIAEoCRIRCgl3YWl0c19mb3IYDCABKAkSEAoId2FybmluZ3MYDSADKAkSDQoFbm90ZXMYDiADKAkSFAoMc3dhcHNfdm9sdW1lGA8gASgIQg4KDF9kZWNsYXJhdGlvbiJ+CgtGaWVsZENoYW5nZRIMCgRuYW1lGAEgASgJEgwKBGNvc3QYAiABKAkSDgoGc2VjcmV0GAMgASgIEi0KCXZhcmlhYmxlcxgEIAMoCzIaLmJsaXhhcmQudjEuVmFyaWFibGVDaGFuZ2USFAoMZmlsZV9jaGFuZ2VzGAogAygJInMKDlZhcmlhYmxlQ2hhbmdlEgwKBG5hbWUYASABKAkSKQoGYmVmb3JlGAIgASgLMhkuYmxpeGFyZC52MS5WYXJpYWJsZVZhbHVlEigKBWFmdGVyGAMgASgLMhkuYmxpeGFyZC52MS5WYXJpYWJsZVZhbHVlIi0KDVZhcmlhYmxlVmFsdWUSDAoEdGV4dBgBIAEoCRIOCgZoaWRkZW4YAiABKAgidAoMQXBwbHlQcm9ibGVtEhgKC2RlY2xhcmF0aW9uGAEgASgNSACIAQESDQoFZmllbGQYAiABKAkSDAoEY29kZRgDIAEoCRIPCgdtZXNzYWdlGAQgASgJEgwKBGhpbnQYBSABKAlCDgoMX2RlY2xhcmF0aW9uIjYKDUV4cG9ydFJlcXVlc3QSDwoHcHJvamVjdBgBIAEoCRIUCgxhbGxfcHJvamVjdHMYAiABKAgiPwoORXhwb3J0UmVzcG9uc2USLQoMZGVjbGFyYXRpb25zGAEgAygLMhcuYmxpeGFyZC52MS5EZWNsYXJhdGlvbiqTAgoKQXBwbHlTdGF0ZRIbChdBUFBMWV9TVEFURV9VTlNQRUNJRklFRBAAEhcKE0FQUExZX1NUQVRFX1dSSVRJTkcQARIZChVBUFBMWV9TVEFURV9SRUxFQVNJTkcQAhIXChNBUFBMWV9TVEFURV9DT1BZSU5HEAMSFwoTQVBQTFlfU1RBVEVfUFJVTklORxAEEhkKFUFQUExZX1NUQVRFX1NVQ0NFRURFRBAFEhoKFkFQUExZX1NUQVRFX0dPSU5HX0JBQ0sQBhIZChVBUFBMWV9TVEFURV9XRU5UX0JBQ0sQBxIWChJBUFBMWV9TVEFURV9GQUlMRUQQCBIYChRBUFBMWV9TVEFURV9SRVBMQUNFRBAJMsAECgxBcHBseVNlcnZpY2USRQoERGlmZhIXLmJsaXhhcmQudjEuRGlmZlJlcXVlc3QaGC5ibGl4YXJkLnYxLkRpZmZSZXNwb25zZSII+soYBAgDKAIoARJMCgVBcHBseRIYLmJsaXhhcmQudjEuQXBwbHlSZXF1ZXN0GhkuYmxpeGFyZC52MS5BcHBseVJlc3BvbnNlIgz6yhgICAMQASABKAIoARJRCghHZXRBcHBseRIbLmJsaXhhcmQudjEuR2V0QXBwbHlSZXF1ZXN0GhwuYmxpeGFyZC52MS5HZXRBcHBseVJlc3BvbnNlIgr6yhgGCAIYASgCElYKC0xpc3RBcHBsaWVzEh4uYmxpeGFyZC52MS5MaXN0QXBwbGllc1JlcXVlc3QaHy5ibGl4YXJkLnYxLkxpc3RBcHBsaWVzUmVzcG9uc2UiBvrKGAIIAhJQCglVbmRvQXBwbHkSHC5ibGl4YXJkLnYxLlVuZG9BcHBseVJlcXVlc3QaGS5ibGl4YXJkLnYxLkFwcGx5UmVzcG9uc2UiCvrKGAYIAxABIAESUwoKTGlzdFN0YWNrcxIdLmJsaXhhcmQudjEuTGlzdFN0YWNrc1JlcXVlc3QaHi5ibGl4YXJkLnYxLkxpc3RTdGFja3NSZXNwb25zZSIG+soYAggCEkkKBkV4cG9ydBIZLmJsaXhhcmQudjEuRXhwb3J0UmVxdWVzdBoaLmJsaXhhcmQudjEuRXhwb3J0UmVzcG9uc2UiBvrKGAIIAzABYgZwcm90bzM", [file_blixard_v1_image, file_blixard_v1_method_rules, file_blixard_v1_object, file_blixard_v1_stack, file_blixard_v1_vm, file_google_protobuf_struct, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.DiffRequest
@@ -255,6 +257,18 @@ export type Apply = Message<"blixard.v1.Apply"> & {
    * @generated from field: bool can_be_undone = 16;
    */
   canBeUndone: boolean;
+
+  /**
+   * The name and the ID of its stack. Empty: its objects belong to none.
+   *
+   * @generated from field: string stack = 80;
+   */
+  stack: string;
+
+  /**
+   * @generated from field: string stack_id = 81;
+   */
+  stackId: string;
 };
 
 /**
@@ -447,6 +461,13 @@ export type UndoApplyRequest = Message<"blixard.v1.UndoApplyRequest"> & {
    * @generated from field: bool dry_run = 6;
    */
   dryRun: boolean;
+
+  /**
+   * The name or the ID of the stack whose last apply is meant. Without it and `id`, the project must have only one.
+   *
+   * @generated from field: string stack = 80;
+   */
+  stack: string;
 };
 
 /**
@@ -455,6 +476,82 @@ export type UndoApplyRequest = Message<"blixard.v1.UndoApplyRequest"> & {
  */
 export const UndoApplyRequestSchema: GenMessage<UndoApplyRequest> = /*@__PURE__*/
   messageDesc(file_blixard_v1_apply, 10);
+
+/**
+ * @generated from message blixard.v1.ListStacksRequest
+ */
+export type ListStacksRequest = Message<"blixard.v1.ListStacksRequest"> & {
+  /**
+   * See MethodScope.
+   *
+   * @generated from field: string project = 1;
+   */
+  project: string;
+
+  /**
+   * @generated from field: bool all_projects = 2;
+   */
+  allProjects: boolean;
+
+  /**
+   * Only the stacks with this name or ID. Several TOML files without a set can have the same name.
+   *
+   * @generated from field: string name = 3;
+   */
+  name: string;
+
+  /**
+   * Only the stack that an apply with this header would change. It is refused if the name is that of another application.
+   *
+   * @generated from field: blixard.v1.ApplyHeader file = 4;
+   */
+  file?: ApplyHeader | undefined;
+
+  /**
+   * The services of that file. Only `name`, `image` and `variables_digest` count, and of a TOML file `kind` and `object`.
+   *
+   * @generated from field: repeated blixard.v1.StackService services = 5;
+   */
+  services: StackService[];
+
+  /**
+   * Leave the status of the services out.
+   *
+   * @generated from field: bool without_status = 6;
+   */
+  withoutStatus: boolean;
+};
+
+/**
+ * Describes the message blixard.v1.ListStacksRequest.
+ * Use `create(ListStacksRequestSchema)` to create a new message.
+ */
+export const ListStacksRequestSchema: GenMessage<ListStacksRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_apply, 11);
+
+/**
+ * @generated from message blixard.v1.ListStacksResponse
+ */
+export type ListStacksResponse = Message<"blixard.v1.ListStacksResponse"> & {
+  /**
+   * @generated from field: repeated blixard.v1.Stack stacks = 1;
+   */
+  stacks: Stack[];
+
+  /**
+   * If `file` has no stack, these stacks of the project seem to be the same application under another name.
+   *
+   * @generated from field: repeated blixard.v1.Stack similar = 2;
+   */
+  similar: Stack[];
+};
+
+/**
+ * Describes the message blixard.v1.ListStacksResponse.
+ * Use `create(ListStacksResponseSchema)` to create a new message.
+ */
+export const ListStacksResponseSchema: GenMessage<ListStacksResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_apply, 12);
 
 /**
  * @generated from message blixard.v1.ApplyHeader
@@ -569,6 +666,39 @@ export type ApplyHeader = Message<"blixard.v1.ApplyHeader"> & {
    * @generated from field: bool withdraw = 22;
    */
   withdraw: boolean;
+
+  /**
+   * Only a request from Compose files has this.
+   *
+   * @generated from field: blixard.v1.ComposeProject compose = 80;
+   */
+  compose?: ComposeProject | undefined;
+
+  /**
+   * The stack records these, as in StackOrigin.
+   *
+   * @generated from field: string host = 81;
+   */
+  host: string;
+
+  /**
+   * @generated from field: string path = 82;
+   */
+  path: string;
+
+  /**
+   * The ID of the stack that is meant, whatever the other fields say. With `prune_all`, nothing needs to be declared.
+   *
+   * @generated from field: string stack_id = 83;
+   */
+  stackId: string;
+
+  /**
+   * With `prune_all`, the volumes stay.
+   *
+   * @generated from field: bool keep_volumes = 84;
+   */
+  keepVolumes: boolean;
 };
 
 /**
@@ -576,7 +706,43 @@ export type ApplyHeader = Message<"blixard.v1.ApplyHeader"> & {
  * Use `create(ApplyHeaderSchema)` to create a new message.
  */
 export const ApplyHeaderSchema: GenMessage<ApplyHeader> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 11);
+  messageDesc(file_blixard_v1_apply, 13);
+
+/**
+ * `ApplyHeader.set` has its name in the form with which the names of its objects begin.
+ *
+ * @generated from message blixard.v1.ComposeProject
+ */
+export type ComposeProject = Message<"blixard.v1.ComposeProject"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: blixard.v1.StackNameSource name_source = 2;
+   */
+  nameSource: StackNameSource;
+
+  /**
+   * These have the same meaning as in StackOrigin.
+   *
+   * @generated from field: string folder_id = 3;
+   */
+  folderId: string;
+
+  /**
+   * @generated from field: string guessed_name = 4;
+   */
+  guessedName: string;
+};
+
+/**
+ * Describes the message blixard.v1.ComposeProject.
+ * Use `create(ComposeProjectSchema)` to create a new message.
+ */
+export const ComposeProjectSchema: GenMessage<ComposeProject> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_apply, 14);
 
 /**
  * @generated from message blixard.v1.Declarations
@@ -586,6 +752,13 @@ export type Declarations = Message<"blixard.v1.Declarations"> & {
    * @generated from field: repeated blixard.v1.Declaration items = 1;
    */
   items: Declaration[];
+
+  /**
+   * All services of a Compose project, also the skipped ones. In other requests, each VM, group and job is a service.
+   *
+   * @generated from field: repeated blixard.v1.StackService services = 80;
+   */
+  services: StackService[];
 };
 
 /**
@@ -593,7 +766,7 @@ export type Declarations = Message<"blixard.v1.Declarations"> & {
  * Use `create(DeclarationsSchema)` to create a new message.
  */
 export const DeclarationsSchema: GenMessage<Declarations> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 12);
+  messageDesc(file_blixard_v1_apply, 15);
 
 /**
  * @generated from message blixard.v1.Declaration
@@ -696,7 +869,7 @@ export type Declaration = Message<"blixard.v1.Declaration"> & {
  * Use `create(DeclarationSchema)` to create a new message.
  */
 export const DeclarationSchema: GenMessage<Declaration> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 13);
+  messageDesc(file_blixard_v1_apply, 16);
 
 /**
  * @generated from message blixard.v1.VmDeclaration
@@ -727,7 +900,7 @@ export type VmDeclaration = Message<"blixard.v1.VmDeclaration"> & {
  * Use `create(VmDeclarationSchema)` to create a new message.
  */
 export const VmDeclarationSchema: GenMessage<VmDeclaration> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 14);
+  messageDesc(file_blixard_v1_apply, 17);
 
 /**
  * An object of any other kind, such as a project.
@@ -758,7 +931,7 @@ export type ObjectDeclaration = Message<"blixard.v1.ObjectDeclaration"> & {
  * Use `create(ObjectDeclarationSchema)` to create a new message.
  */
 export const ObjectDeclarationSchema: GenMessage<ObjectDeclaration> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 15);
+  messageDesc(file_blixard_v1_apply, 18);
 
 /**
  * @generated from message blixard.v1.ApplyPlan
@@ -845,7 +1018,7 @@ export type ApplyPlan = Message<"blixard.v1.ApplyPlan"> & {
  * Use `create(ApplyPlanSchema)` to create a new message.
  */
 export const ApplyPlanSchema: GenMessage<ApplyPlan> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 16);
+  messageDesc(file_blixard_v1_apply, 19);
 
 /**
  * @generated from message blixard.v1.DeclaredVersion
@@ -872,7 +1045,7 @@ export type DeclaredVersion = Message<"blixard.v1.DeclaredVersion"> & {
  * Use `create(DeclaredVersionSchema)` to create a new message.
  */
 export const DeclaredVersionSchema: GenMessage<DeclaredVersion> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 17);
+  messageDesc(file_blixard_v1_apply, 20);
 
 /**
  * @generated from message blixard.v1.PlannedChange
@@ -985,7 +1158,7 @@ export type PlannedChange = Message<"blixard.v1.PlannedChange"> & {
  * Use `create(PlannedChangeSchema)` to create a new message.
  */
 export const PlannedChangeSchema: GenMessage<PlannedChange> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 18);
+  messageDesc(file_blixard_v1_apply, 21);
 
 /**
  * @generated from message blixard.v1.FieldChange
@@ -1031,7 +1204,7 @@ export type FieldChange = Message<"blixard.v1.FieldChange"> & {
  * Use `create(FieldChangeSchema)` to create a new message.
  */
 export const FieldChangeSchema: GenMessage<FieldChange> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 19);
+  messageDesc(file_blixard_v1_apply, 22);
 
 /**
  * @generated from message blixard.v1.VariableChange
@@ -1060,7 +1233,7 @@ export type VariableChange = Message<"blixard.v1.VariableChange"> & {
  * Use `create(VariableChangeSchema)` to create a new message.
  */
 export const VariableChangeSchema: GenMessage<VariableChange> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 20);
+  messageDesc(file_blixard_v1_apply, 23);
 
 /**
  * @generated from message blixard.v1.VariableValue
@@ -1084,7 +1257,7 @@ export type VariableValue = Message<"blixard.v1.VariableValue"> & {
  * Use `create(VariableValueSchema)` to create a new message.
  */
 export const VariableValueSchema: GenMessage<VariableValue> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 21);
+  messageDesc(file_blixard_v1_apply, 24);
 
 /**
  * @generated from message blixard.v1.ApplyProblem
@@ -1127,7 +1300,7 @@ export type ApplyProblem = Message<"blixard.v1.ApplyProblem"> & {
  * Use `create(ApplyProblemSchema)` to create a new message.
  */
 export const ApplyProblemSchema: GenMessage<ApplyProblem> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 22);
+  messageDesc(file_blixard_v1_apply, 25);
 
 /**
  * @generated from message blixard.v1.ExportRequest
@@ -1153,7 +1326,7 @@ export type ExportRequest = Message<"blixard.v1.ExportRequest"> & {
  * Use `create(ExportRequestSchema)` to create a new message.
  */
 export const ExportRequestSchema: GenMessage<ExportRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 23);
+  messageDesc(file_blixard_v1_apply, 26);
 
 /**
  * @generated from message blixard.v1.ExportResponse
@@ -1170,7 +1343,7 @@ export type ExportResponse = Message<"blixard.v1.ExportResponse"> & {
  * Use `create(ExportResponseSchema)` to create a new message.
  */
 export const ExportResponseSchema: GenMessage<ExportResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 24);
+  messageDesc(file_blixard_v1_apply, 27);
 
 /**
  * @generated from enum blixard.v1.ApplyState
@@ -1311,6 +1484,16 @@ export const ApplyService: GenService<{
     methodKind: "unary";
     input: typeof UndoApplyRequestSchema;
     output: typeof ApplyResponseSchema;
+  },
+  /**
+   * Returns stacks in the order of their projects and names, with the present state of each service.
+   *
+   * @generated from rpc blixard.v1.ApplyService.ListStacks
+   */
+  listStacks: {
+    methodKind: "unary";
+    input: typeof ListStacksRequestSchema;
+    output: typeof ListStacksResponseSchema;
   },
   /**
    * Declarations of everything in a project. Defaults are left out, and secrets are replaced by references.

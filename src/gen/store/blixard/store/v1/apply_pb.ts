@@ -15,13 +15,15 @@ import type { ObjectReference, ValueSources } from "../../../../api/blixard/v1/o
 import { file_blixard_v1_object } from "../../../../api/blixard/v1/object_pb.ts";
 import type { ProblemEvidence } from "../../../../api/blixard/v1/problem_pb.ts";
 import { file_blixard_v1_problem } from "../../../../api/blixard/v1/problem_pb.ts";
+import type { Stack, StackService } from "../../../../api/blixard/v1/stack_pb.ts";
+import { file_blixard_v1_stack } from "../../../../api/blixard/v1/stack_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
 
 /**
  * Describes the file blixard/store/v1/apply.proto.
  */
 export const file_blixard_store_v1_apply: GenFile = /*@__PURE__*/
-  fileDesc("ChxibGl4YXJkL3N0b3JlL3YxL2FwcGx5LnByb3RvEhBibGl4YXJkLnN0b3JlLnYxIo4ECgtBcHBseVJlY29yZBIgCgVhcHBseRgBIAEoCzIRLmJsaXhhcmQudjEuQXBwbHkSJwoGaGVhZGVyGAIgASgLMhcuYmxpeGFyZC52MS5BcHBseUhlYWRlchIPCgdwcm9qZWN0GAMgASgJEg4KBHVzZXIYBCABKAlIABIPCgVvd25lchgFIAEoCEgAEhQKBmRpZ2VzdBgGIAEoCUIEiMsYARIUCgxhcHBsaWVkX2Zyb20YByABKAkSEAoIc2VxdWVuY2UYCCABKAQSDwoHbGluZWFnZRgJIAMoCRJCCgtwcm9qZWN0X2lkcxgKIAMoCzItLmJsaXhhcmQuc3RvcmUudjEuQXBwbHlSZWNvcmQuUHJvamVjdElkc0VudHJ5EhUKDWVhcmxpZXJfY291bnQYCyABKA0SEwoLa2VwdF9pbWFnZXMYDCADKAkSFgoOZGVjbGFyZWRfYnl0ZXMYDSABKA0SFQoNaW50ZXJ2ZW50aW9ucxgOIAEoDRIRCgl1bmRvbmVfYnkYDyABKAkSLQoIZXZpZGVuY2UYECABKAsyGy5ibGl4YXJkLnYxLlByb2JsZW1FdmlkZW5jZRIVCg1pc19zdXBlcnNlZGVkGBEgASgIGjEKD1Byb2plY3RJZHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQggKBmF1dGhvciJ7Cg9BcHBseVBhcnRSZWNvcmQSNgoFaXRlbXMYASADKAsyIS5ibGl4YXJkLnN0b3JlLnYxLkFwcGx5SXRlbVJlY29yZEIEiMsYARIwCgdjaGFuZ2VzGAIgAygLMhkuYmxpeGFyZC52MS5QbGFubmVkQ2hhbmdlQgSIyxgBIocBCg9BcHBseUl0ZW1SZWNvcmQSLAoLZGVjbGFyYXRpb24YASABKAsyFy5ibGl4YXJkLnYxLkRlY2xhcmF0aW9uEjAKB2VhcmxpZXIYAiABKAsyHy5ibGl4YXJkLnN0b3JlLnYxLkVhcmxpZXJSZWNvcmQSFAoMaW1hZ2VfZGlnZXN0GAMgASgJIoMCCg1FYXJsaWVyUmVjb3JkEisKBm9iamVjdBgBIAEoCzIbLmJsaXhhcmQudjEuT2JqZWN0UmVmZXJlbmNlEikKB3ZlcnNpb24YAiABKAsyGC5ibGl4YXJkLnYxLkdyb3VwVmVyc2lvbhIvCg12YWx1ZV9zb3VyY2VzGAMgASgLMhguYmxpeGFyZC52MS5WYWx1ZVNvdXJjZXMSFAoMYXBwbGllZF9mcm9tGAQgASgJEhIKCmdlbmVyYXRpb24YBSABKA0SFQoNaGFzX2xvc3RfZGF0YRgGIAEoCBISCgppc19kZWxldGVkGAcgASgIEhQKDHVwZGF0ZV9jb3VudBgIIAEoDWIGcHJvdG8z", [file_blixard_v1_apply, file_blixard_v1_group, file_blixard_v1_method_rules, file_blixard_v1_object, file_blixard_v1_problem]);
+  fileDesc("ChxibGl4YXJkL3N0b3JlL3YxL2FwcGx5LnByb3RvEhBibGl4YXJkLnN0b3JlLnYxIo4ECgtBcHBseVJlY29yZBIgCgVhcHBseRgBIAEoCzIRLmJsaXhhcmQudjEuQXBwbHkSJwoGaGVhZGVyGAIgASgLMhcuYmxpeGFyZC52MS5BcHBseUhlYWRlchIPCgdwcm9qZWN0GAMgASgJEg4KBHVzZXIYBCABKAlIABIPCgVvd25lchgFIAEoCEgAEhQKBmRpZ2VzdBgGIAEoCUIEiMsYARIUCgxhcHBsaWVkX2Zyb20YByABKAkSEAoIc2VxdWVuY2UYCCABKAQSDwoHbGluZWFnZRgJIAMoCRJCCgtwcm9qZWN0X2lkcxgKIAMoCzItLmJsaXhhcmQuc3RvcmUudjEuQXBwbHlSZWNvcmQuUHJvamVjdElkc0VudHJ5EhUKDWVhcmxpZXJfY291bnQYCyABKA0SEwoLa2VwdF9pbWFnZXMYDCADKAkSFgoOZGVjbGFyZWRfYnl0ZXMYDSABKA0SFQoNaW50ZXJ2ZW50aW9ucxgOIAEoDRIRCgl1bmRvbmVfYnkYDyABKAkSLQoIZXZpZGVuY2UYECABKAsyGy5ibGl4YXJkLnYxLlByb2JsZW1FdmlkZW5jZRIVCg1pc19zdXBlcnNlZGVkGBEgASgIGjEKD1Byb2plY3RJZHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQggKBmF1dGhvciJ2CgtTdGFja1JlY29yZBIgCgVzdGFjaxgBIAEoCzIRLmJsaXhhcmQudjEuU3RhY2sSMQoPZm9ybWVyX3NlcnZpY2VzGAIgAygLMhguYmxpeGFyZC52MS5TdGFja1NlcnZpY2USEgoKcHJvamVjdF9pZBgDIAEoCSJ7Cg9BcHBseVBhcnRSZWNvcmQSNgoFaXRlbXMYASADKAsyIS5ibGl4YXJkLnN0b3JlLnYxLkFwcGx5SXRlbVJlY29yZEIEiMsYARIwCgdjaGFuZ2VzGAIgAygLMhkuYmxpeGFyZC52MS5QbGFubmVkQ2hhbmdlQgSIyxgBIocBCg9BcHBseUl0ZW1SZWNvcmQSLAoLZGVjbGFyYXRpb24YASABKAsyFy5ibGl4YXJkLnYxLkRlY2xhcmF0aW9uEjAKB2VhcmxpZXIYAiABKAsyHy5ibGl4YXJkLnN0b3JlLnYxLkVhcmxpZXJSZWNvcmQSFAoMaW1hZ2VfZGlnZXN0GAMgASgJIoMCCg1FYXJsaWVyUmVjb3JkEisKBm9iamVjdBgBIAEoCzIbLmJsaXhhcmQudjEuT2JqZWN0UmVmZXJlbmNlEikKB3ZlcnNpb24YAiABKAsyGC5ibGl4YXJkLnYxLkdyb3VwVmVyc2lvbhIvCg12YWx1ZV9zb3VyY2VzGAMgASgLMhguYmxpeGFyZC52MS5WYWx1ZVNvdXJjZXMSFAoMYXBwbGllZF9mcm9tGAQgASgJEhIKCmdlbmVyYXRpb24YBSABKA0SFQoNaGFzX2xvc3RfZGF0YRgGIAEoCBISCgppc19kZWxldGVkGAcgASgIEhQKDHVwZGF0ZV9jb3VudBgIIAEoDWIGcHJvdG8z", [file_blixard_v1_apply, file_blixard_v1_group, file_blixard_v1_method_rules, file_blixard_v1_object, file_blixard_v1_problem, file_blixard_v1_stack]);
 
 /**
  * applies/<id>. While its parts are being stored, its state is unspecified.
@@ -159,6 +161,41 @@ export const ApplyRecordSchema: GenMessage<ApplyRecord> = /*@__PURE__*/
   messageDesc(file_blixard_store_v1_apply, 0);
 
 /**
+ * stacks/<project>/<hash of its ID>. It only gives names. The objects themselves say what exists, and whose they are.
+ *
+ * @generated from message blixard.store.v1.StackRecord
+ */
+export type StackRecord = Message<"blixard.store.v1.StackRecord"> & {
+  /**
+   * Its services are those of the last apply.
+   *
+   * @generated from field: blixard.v1.Stack stack = 1;
+   */
+  stack?: Stack | undefined;
+
+  /**
+   * Earlier applies have declared these, the latest first. Their objects may still exist, or come back with an undo.
+   *
+   * @generated from field: repeated blixard.v1.StackService former_services = 2;
+   */
+  formerServices: StackService[];
+
+  /**
+   * A later project with the same name has another ID. Empty: the apply has yet to create the project.
+   *
+   * @generated from field: string project_id = 3;
+   */
+  projectId: string;
+};
+
+/**
+ * Describes the message blixard.store.v1.StackRecord.
+ * Use `create(StackRecordSchema)` to create a new message.
+ */
+export const StackRecordSchema: GenMessage<StackRecord> = /*@__PURE__*/
+  messageDesc(file_blixard_store_v1_apply, 1);
+
+/**
  * apply-parts/<id>/<declared, earlier or changes>/<position of the first entry>
  *
  * @generated from message blixard.store.v1.ApplyPartRecord
@@ -180,7 +217,7 @@ export type ApplyPartRecord = Message<"blixard.store.v1.ApplyPartRecord"> & {
  * Use `create(ApplyPartRecordSchema)` to create a new message.
  */
 export const ApplyPartRecordSchema: GenMessage<ApplyPartRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_apply, 1);
+  messageDesc(file_blixard_store_v1_apply, 2);
 
 /**
  * Says what one object should be.
@@ -215,7 +252,7 @@ export type ApplyItemRecord = Message<"blixard.store.v1.ApplyItemRecord"> & {
  * Use `create(ApplyItemRecordSchema)` to create a new message.
  */
 export const ApplyItemRecordSchema: GenMessage<ApplyItemRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_apply, 2);
+  messageDesc(file_blixard_store_v1_apply, 3);
 
 /**
  * Has what a declaration cannot say about an object before an apply changed it.
@@ -280,5 +317,5 @@ export type EarlierRecord = Message<"blixard.store.v1.EarlierRecord"> & {
  * Use `create(EarlierRecordSchema)` to create a new message.
  */
 export const EarlierRecordSchema: GenMessage<EarlierRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_apply, 3);
+  messageDesc(file_blixard_store_v1_apply, 4);
 
