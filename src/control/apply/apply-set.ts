@@ -13,7 +13,7 @@ import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { ownsVms } from "./plan-owners.ts";
 import { objectsIn, type StoredObject } from "./plan-prune.ts";
-import type { Planning, Target } from "./steps.ts";
+import type { Planning, DeclaredObject } from "./steps.ts";
 
 /**
  * Values of `appliedFrom`: `set shop`, or a name and a location such as `shop.toml#0123456789ab`. In a Git repository,
@@ -89,9 +89,9 @@ export function recogniseOtherSets(
   view: StoreView,
   header: ApplyHeader,
   set: ApplySet,
-  targets: readonly Target[],
+  targets: readonly DeclaredObject[],
 ): Planning["isOfOtherSet"] {
-  const isOwn = ({ kind: kindName, project, name }: Target): boolean => {
+  const isOwn = ({ kind: kindName, project, name }: DeclaredObject): boolean => {
     const kind = kindNamed(kindName);
     if (kind === undefined && kindName !== "vm") return false;
     const found = kind ? view.object(kind, project, name)?.metadata : view.findVm(name, project)?.intent;

@@ -11,7 +11,7 @@ import { differingFields } from "#model/vm/vm-update.ts";
 import { hasArrived, volumesOf } from "#disks/rules/vm-volumes.ts";
 import { publishedPortsOf } from "#model/vm/vm-network.ts";
 import { planSettings } from "../vm/plan-vm-update.ts";
-import { type Need, type Planning, stepFor, type Target, type Transition, type Way } from "./steps.ts";
+import { type Need, type Planning, stepFor, type DeclaredObject, type Transition, type Preemption } from "./steps.ts";
 
 /** A guest may have the VM's present settings. */
 export function hasGuest(vm: Vm): boolean {
@@ -32,7 +32,12 @@ export function findOwnNeeds(vm: Vm, next: VmIntent): readonly Need[] {
 }
 
 /** @param next the VM as the file declares it */
-export function waysOfVm(planning: Planning, target: Target, vm: Vm, next: VmIntent): Transition["giveWay"] {
+export function preemptionsOfVm(
+  planning: Planning,
+  target: DeclaredObject,
+  vm: Vm,
+  next: VmIntent,
+): Transition["giveWay"] {
   const { intent, status } = vm;
   const { id, name, project } = intent;
   const { header, timeMs, view } = planning;
@@ -60,7 +65,7 @@ export function waysOfVm(planning: Planning, target: Target, vm: Vm, next: VmInt
     refuseBusyVolumes(view, intent, released);
     planSettings(released, next, { ...header, timeMs });
   }
-  const refusal = (state: string): Way => ({
+  const refusal = (state: string): Preemption => ({
     step: stop,
     stopsGuest: true,
     check(reason) {
@@ -70,17 +75,17 @@ export function waysOfVm(planning: Planning, target: Target, vm: Vm, next: VmInt
     },
   });
 
-  function byStopping(): Way {
-    const way = { wait: `the stop of VM ${name}`, stopsGuest: true };
-    if (intent.desiredState === "stopped") return way;
+  function byStopping(): Preemption {
+    const preemption = { wait: `the stop of VM ${name}`, stopsGuest: true };
+    if (intent.desiredState === "stopped") return preemption;
     const check = (reason: string): void => {
       checkRelease();
       if (next.desiredState !== "stopped") planning.requireRestart(`${reason}, so VM ${name} has to stop first`);
     };
-    return { ...way, step: stop, check };
+    return { ...preemption, step: stop, check };
   }
 
-  function byDetaching(volumeName: string, isWritten: boolean): Way {
+  function byDetaching(volumeName: string, isWritten: boolean): Preemption {
     const volume = view.object(volumeKind, project, volumeName);
     const { message = "" } = volume === undefined ? {} : statusOfVolume(view, volume);
     const wait = `the detach of volume ${volumeName} from VM ${name}${message && ` (${message})`}`;

@@ -16,6 +16,8 @@ export function servesClients({ kind }: ObjectName): boolean {
   return [serviceKind, certificateKind, routeKind].some(({ name }) => name === kind);
 }
 
+export type Handovers = ReturnType<typeof planHandovers>;
+
 /** @param holdersOf returns the transitions that have what this one needs */
 export function planHandovers(all: readonly Transition[], holdersOf: (one: Transition) => readonly Transition[]) {
   const transitions = all.filter(servesClients);
@@ -48,9 +50,7 @@ export function planHandovers(all: readonly Transition[], holdersOf: (one: Trans
     : [];
   // The same holds for a service that turns to the members of a group.
   const hasGroup = all.some((one) => one.kind === groupKind.name && !one.isDeleted);
-  const selectors = transitions.filter(
-    ({ step }) => replacesVms && hasGroup && step?.change.fields.map(({ name }) => name).join() === "select",
-  );
+  const selectors = replacesVms && hasGroup ? transitions.filter(({ changesOnlySelector }) => changesOnlySelector) : [];
   const awaiting = reach([...successors, ...movers, ...selectors].map(pathOf), partners, users);
 
   function joinRow(row: readonly Step[]): readonly Step[] {
@@ -58,10 +58,7 @@ export function planHandovers(all: readonly Transition[], holdersOf: (one: Trans
     for (const path of row.map(({ change }) => pathOf(change)))
       if (!firstPaths.has(path)) for (const each of reach([path], partners)) firstPaths.set(each, path);
     return [...Map.groupBy(row, ({ change }) => firstPaths.get(pathOf(change))).values()].flatMap((steps) =>
-      steps.map((step, index) => ({
-        ...step,
-        joinsPrevious: steps[index - 1]?.change.project === step.change.project,
-      })),
+      steps.map((step, index) => (steps[index - 1]?.change.project === step.change.project ? joined(step) : step)),
     );
   }
 
@@ -74,7 +71,7 @@ export function planHandovers(all: readonly Transition[], holdersOf: (one: Trans
     join(steps: readonly Step[]): readonly Step[] {
       const row: Step[] = [];
       const earlier = steps.flatMap((step) => {
-        if (!step.isHandover || !servesClients(step.change) || step.change.waitsFor !== "")
+        if (step.stage.kind !== "handover" || !servesClients(step.change) || step.isBlocked)
           return [...joinRow(row.splice(0)), step];
         row.push(step);
         return [];
@@ -82,6 +79,10 @@ export function planHandovers(all: readonly Transition[], holdersOf: (one: Trans
       return [...earlier, ...joinRow(row)];
     },
   };
+}
+
+function joined(step: Step): Step {
+  return step.stage.kind === "handover" ? { ...step, stage: { ...step.stage, joinsPrevious: true } } : step;
 }
 
 function isPruned({ isDeleted = false, step }: Transition): boolean {

@@ -5,11 +5,11 @@ import { isInVm, isSingleMachine, userOf, volumeKind, whyVmHasNoCopy } from "#ki
 import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { effectiveSpecOf } from "#disks/rules/vm-volumes.ts";
-import type { Target } from "./steps.ts";
+import type { DeclaredObject } from "./steps.ts";
 import { doesWithoutCopy, whyCopyIsAwaited } from "#disks/volumes/optional-copy.ts";
 
 /** See `ApplyPlan.missing_copies`. A VM that does not run gets no copy, and neither does anything on a single node. */
-export function findMissingCopies(view: KindView, targets: readonly Target[], vms: readonly Vm[]): string[] {
+export function findMissingCopies(view: KindView, targets: readonly DeclaredObject[], vms: readonly Vm[]): string[] {
   if (isSingleMachine(view)) return [];
   const ofVms = vms
     .filter(({ intent, status }) => intent.desiredState === "running" && status.state === "running")

@@ -7,7 +7,7 @@ import { titleOfObject } from "#kinds/object-errors.ts";
 import { type AfterCondition, afterConditions, MAXIMUM_AFTER } from "#model/after.ts";
 import { describe, invalid, listFirst } from "#model/names.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
-import type { Attempt, Planning, Target } from "./steps.ts";
+import type { Attempt, Planning, DeclaredObject } from "./steps.ts";
 
 export interface Dependency {
   readonly on: ObjectName;
@@ -40,7 +40,7 @@ export function planAfter(planning: Planning, attempt: Attempt): Dependencies {
 }
 
 /** @throws BlixardError INVALID_ARGUMENT */
-function dependenciesOf(planning: Planning, target: Target): readonly Dependency[] {
+function dependenciesOf(planning: Planning, target: DeclaredObject): readonly Dependency[] {
   const { kind, project, name, declaration } = target;
   const after = Object.entries(declaration.after);
   if (after.length > 0 && !PART_KINDS.includes(kind))
@@ -54,7 +54,7 @@ function dependenciesOf(planning: Planning, target: Target): readonly Dependency
 }
 
 /** A VM, a group and a job can have the same name. It then means all of them. */
-function resolve(planning: Planning, target: Target, name: string, text: string): readonly Dependency[] {
+function resolve(planning: Planning, target: DeclaredObject, name: string, text: string): readonly Dependency[] {
   const condition = afterConditions.find((each) => each === text);
   if (condition === undefined)
     throw invalid("after", `${describe(text)} is not a condition`, 'Use "started", "ready" or "completed".');
@@ -75,7 +75,7 @@ function resolve(planning: Planning, target: Target, name: string, text: string)
   });
 }
 
-function isStopped({ declaration: { content } }: Target): boolean {
+function isStopped({ declaration: { content } }: DeclaredObject): boolean {
   return content.case === "vm" && content.value.stopped;
 }
 

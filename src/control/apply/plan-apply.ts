@@ -39,16 +39,17 @@ import { checkHolding } from "#store/cache/check-quota.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { withTrueValues } from "#wire/hidden-values.ts";
 import { recogniseOtherSets, recogniseSet } from "./apply-set.ts";
+import { checkClaims } from "./check-claims.ts";
 import { type Dependencies, planAfter } from "./plan-after.ts";
 import { planImageOrTemplate } from "./plan-images.ts";
 import { inOrderOfUse, planObject } from "./plan-objects.ts";
-import { checkClaims, type Order, planOrder } from "./plan-order.ts";
+import { type Order, planOrder } from "./plan-order.ts";
 import { findPruned, planDeletion, type StoredObject, transitionOfDeletion } from "./plan-prune.ts";
 import { createVmPlanner } from "./plan-vms.ts";
 import { createPlannedView } from "./planned-view.ts";
 import { createPools } from "./pools.ts";
 import { reserveAddresses } from "./reserve-addresses.ts";
-import type { Attempt, Caller, Planning, Target, Transition } from "./steps.ts";
+import type { Attempt, Caller, Planning, Step, DeclaredObject, Transition } from "./steps.ts";
 import { declaredVersions, isOnItsWayOut, ownerOf, ownsVms } from "./plan-owners.ts";
 
 export const MAXIMUM_OBJECTS = 10_000;
@@ -73,7 +74,7 @@ export interface Plan extends Order {
   readonly warnings: readonly string[];
   readonly restartReason: string;
   readonly problems: readonly ApplyProblem[];
-  readonly targets: readonly Target[];
+  readonly targets: readonly DeclaredObject[];
   readonly unchanged: number;
   readonly appliedFrom: string;
   /** The set has created these VMs, and no longer declares them. Their deletion may have begun earlier. */
@@ -109,7 +110,7 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
     }
   }
 
-  const targets = new Map<string, Target>();
+  const targets = new Map<string, DeclaredObject>();
   const named = await flatMapInTurns([...declarations.entries()], turns, ([index, declaration]) =>
     attempt(index, () => {
       const target = targetOf(input, declaration, index);
@@ -133,7 +134,7 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
   const deleting = findDeleting(view, projects.union(new Set(pruned.map(({ project }) => project))), pruned);
   const leaving = new Map([...deleting, ...pruned].map((object) => [pathOf(object), object]));
   const isInApply = (object: ObjectName): boolean => targets.has(pathOf(object)) || leaving.has(pathOf(object));
-  const uses = new Map<string, { readonly target: Target; readonly used: UsedObject }>();
+  const uses = new Map<string, { readonly target: DeclaredObject; readonly used: UsedObject }>();
   const { view: planned, add } = createPlannedView(view, targets, isInApply, reserveAddresses(input));
   let restartReason = "";
   const planning: Planning = {
@@ -166,7 +167,7 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
       throw error;
     },
   };
-  const plan = (some: readonly Target[], planOne: (target: Target) => Transition | undefined) =>
+  const plan = (some: readonly DeclaredObject[], planOne: (target: DeclaredObject) => Transition | undefined) =>
     flatMapInTurns(some, turns, (target) =>
       attempt(target.index, () => {
         if (target.kind !== projectKind.name) planning.use(target, useOfProject(target.project));
@@ -177,7 +178,7 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
   const ofCase = (name: Declaration["content"]["case"]) =>
     declared.filter(({ declaration }) => declaration.content.case === name);
   const objects = inOrderOfUse(ofCase("object"), attempt);
-  const planObjects = (some: readonly Target[]) => plan(some, (target) => planObject(planning, target, add));
+  const planObjects = (some: readonly DeclaredObject[]) => plan(some, (target) => planObject(planning, target, add));
   const staying = [
     ...(await planObjects(objects.filter((each) => !ownsVms(each)))),
     ...(await plan([...ofCase("image"), ...ofCase("template")], (target) => planImageOrTemplate(planning, target))),
@@ -200,7 +201,7 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
     return [transitionOfDeletion(planning, object, step)];
   });
   const { steps, waits } = await planOrder(planning, [...staying, ...deletions], attempt, turns);
-  checkTrash(planning, staying, deletions, attempt);
+  checkTrash(planning, staying, deletions, steps, attempt);
   const left = named.length < declarations.length ? [] : undeclared.filter((object) => !leaving.has(pathOf(object)));
   return {
     steps: problems.size === 0 ? steps : [],
@@ -220,7 +221,7 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
     leavingMembers: planning.leavingVms.filter((vm) => isMemberInApply(planning, vm)),
     dependencies,
     projects: [...projects.union(new Set(pruned.map(({ project }) => project)))].toSorted(),
-    mayDisplaceVms: steps.some(({ change, isDeferred }) => isDeferred === true && change.kind === "vm"),
+    mayDisplaceVms: steps.some(({ change, stage }) => stage.kind === "prune" && change.kind === "vm"),
   };
 }
 
@@ -265,11 +266,14 @@ function checkTrash(
   { view, planned }: Planning,
   staying: readonly Transition[],
   deletions: readonly Transition[],
+  steps: readonly Step[],
   attempt: Attempt,
 ): void {
   const bytesOf = ({ growth }: Transition): number =>
     growth.entries().find(([pool]) => pool.resource === "diskBytes")?.[1] ?? 0;
-  const early = deletions.filter(({ step }) => step?.change.reason && step.change.lostDisks.length > 0);
+  const handovers = steps.filter(({ change, stage }) => stage.kind === "handover" && change.lostDisks.length > 0);
+  const paths = new Set(handovers.map(({ change }) => pathOf(change)));
+  const early = deletions.filter((each) => paths.has(pathOf(each)));
   for (const [project, growing] of new Map(
     staying.filter((each) => bytesOf(each) > 0).map((each) => [each.project, each]),
   )) {
@@ -304,7 +308,11 @@ function describeSpared(doubtful: readonly ObjectName[], otherProjects: readonly
 }
 
 /** @throws BlixardError INVALID_ARGUMENT, PERMISSION_DENIED */
-function targetOf({ principal, project: given, earlier }: ApplyInput, declaration: Declaration, index: number): Target {
+function targetOf(
+  { principal, project: given, earlier }: ApplyInput,
+  declaration: Declaration,
+  index: number,
+): DeclaredObject {
   const { content, name } = declaration;
   parseOrigin(declaration.file, "file");
   if (content.case === "image") withTrueValues(ImageSourceSchema, content.value, "spec");
@@ -332,7 +340,7 @@ function projectOf(declaration: Declaration, given: string | undefined): string 
 }
 
 /** Images and templates share their names. */
-function addTarget(targets: Map<string, Target>, target: Target): void {
+function addTarget(targets: Map<string, DeclaredObject>, target: DeclaredObject): void {
   const twin = { image: "template", template: "image" }[target.kind] ?? target.kind;
   const first = targets.get(pathOf(target)) ?? targets.get(pathOf({ ...target, kind: twin }));
   if (first !== undefined) {

@@ -25,21 +25,29 @@ import { projectKind } from "#kinds/declared/project.ts";
 import { noUsage, usageOfVm } from "#model/quota.ts";
 import { checkQuota } from "#store/cache/check-quota.ts";
 import { checkUserData } from "../vm/user-data.ts";
-import { type Planning, type Step, stepFor, type Target, type Transition } from "./steps.ts";
+import {
+  importStepFor,
+  type Planning,
+  type Step,
+  type StepCall,
+  stepFor,
+  type DeclaredObject,
+  type Transition,
+} from "./steps.ts";
 
 type ImportedVersion = ImageManifest & { readonly replacedDigest: string };
 
 /** The size of a missing image is unknown, so only its import checks the quota for disk space. */
-export function planImageOrTemplate(planning: Planning, target: Target): Transition {
+export function planImageOrTemplate(planning: Planning, target: DeclaredObject): Transition {
   const step = target.kind === "image" ? planImage(planning, target) : planTemplate(planning, target);
   const growth = new Map(step && planning.pools.ofRecord(target.project, noUsage));
   return { ...target, step, held: [], wanted: [], growth, giveWay: () => undefined };
 }
 
-function planImage({ view }: Planning, target: Target): Step | undefined {
+function planImage({ view }: Planning, target: DeclaredObject): Step | undefined {
   const wanted = sourceOf(target);
   const image = lookUpImage(view, target)?.value;
-  if (image === undefined) return stepFor("create", target, undefined);
+  if (image === undefined) return importStepFor("create", target, []);
   if (image.guest !== undefined) throw cannotChange(target, "name", "it is a template");
   const earlier = target.earlier?.version?.imageDigest;
   if (earlier !== undefined) return earlier === image.digest ? undefined : stepBack(image, earlier);
@@ -53,7 +61,7 @@ function planImage({ view }: Planning, target: Target): Step | undefined {
     );
   }
   const note = field === "digest" ? "its source has new content" : `it was imported with ${had}`;
-  return stepFor("update", target, undefined, { notes: [`${note}, so this imports a new version`] });
+  return importStepFor("update", target, [], { notes: [`${note}, so this imports a new version`] });
 }
 
 /** Returns those of the images that were imported for an apply which has not begun. */
@@ -65,7 +73,7 @@ export function findImported(view: StoreView, objects: readonly ObjectName[]): r
 
 /** It has the operation ID of its request afterwards, so the way back sees whether somebody else has changed it since. */
 export function stepToVersion({ project, name, digest: from }: ImageManifest, to: string, notes: string[] = []): Step {
-  const write: Step["write"] = ({ images }, { stepId = "" }, signal) =>
+  const write: StepCall = ({ images }, { stepId = "" }, signal) =>
     images.chooseVersion({ project, name, from, to, operationId: stepId }, { signal });
   return stepFor("update", { kind: "image", project, name }, write, { notes });
 }
@@ -75,12 +83,12 @@ export function stepBack(image: ImageManifest, digest: string): Step {
 }
 
 /** @throws BlixardError INVALID_ARGUMENT */
-function sourceOf({ declaration: { content } }: Target): ImageSource | undefined {
+function sourceOf({ declaration: { content } }: DeclaredObject): ImageSource | undefined {
   return parseImageSource(content.case === "image" ? content.value : undefined, "spec");
 }
 
 /** Returns whether the caller has to import or save it first, because it is missing or has another source. */
-export function mustBeProvided(view: StoreView, target: Target): boolean {
+export function mustBeProvided(view: StoreView, target: DeclaredObject): boolean {
   const image = lookUpImage(view, target)?.value;
   if (image === undefined) return true;
   const wanted = image.guest === undefined ? unlessThrown(() => sourceOf(target)) : undefined;
@@ -101,7 +109,7 @@ function findDifference(wanted: ImageSource, { source, digest }: ImageManifest):
   return field && [field, field === "commandLine" ? "other kernel arguments" : JSON.stringify(source[field])];
 }
 
-function planTemplate(planning: Planning, target: Target): Step | undefined {
+function planTemplate(planning: Planning, target: DeclaredObject): Step | undefined {
   const { content } = target.declaration;
   const spec = vmSpecInputFromMessage(content.case === "template" ? content.value.spec : undefined);
   const existing = lookUpImage(planning.view, target)?.value;
@@ -122,7 +130,7 @@ function planTemplate(planning: Planning, target: Target): Step | undefined {
     const quotas = planning.planned.object(projectKind, project, project)?.spec;
     if (quotas !== undefined)
       checkQuota(planning.view, { project, title: `the VM of template ${name}`, usage }, quotas);
-    return { ...stepFor("create", target, undefined), needs: uses };
+    return importStepFor("create", target, uses);
   }
   if (existing.guest?.fromImage !== true) {
     throw cannotChange(target, "name", existing.guest ? "it was saved from a running VM" : "it is an image");
@@ -146,7 +154,7 @@ function planTemplate(planning: Planning, target: Target): Step | undefined {
  */
 export function findUsedImage(
   planning: Planning,
-  target: Target,
+  target: DeclaredObject,
   name: string,
   field: string,
 ): ImageManifest | undefined {
@@ -163,7 +171,7 @@ export function findUsedImage(
   });
 }
 
-function cannotChange({ kind, name }: Target, field: string, reason: string): BlixardError {
+function cannotChange({ kind, name }: DeclaredObject, field: string, reason: string): BlixardError {
   return new BlixardError("IMAGE_NAME_TAKEN", `${name} exists and cannot change: ${reason}`, {
     field,
     hint: `Give the new ${kind} another name, for example with its version.`,

@@ -4,7 +4,7 @@ import { create } from "@bufbuild/protobuf";
 import { DeclarationSchema } from "#gen/api/blixard/v1/apply_pb.ts";
 import { toBlixardError } from "#base/errors.ts";
 import { inOrderOfUse } from "./plan-objects.ts";
-import type { Target } from "./steps.ts";
+import type { DeclaredObject } from "./steps.ts";
 
 /** No kind can refer to its own kind yet, so the references are given here. */
 function order(uses: Readonly<Record<string, readonly string[]>>) {
@@ -25,7 +25,7 @@ function order(uses: Readonly<Record<string, readonly string[]>>) {
       return [];
     }
   }
-  const usedBy = ({ name }: Target) =>
+  const usedBy = ({ name }: DeclaredObject) =>
     (uses[name] ?? []).map((used) => ({ path: `volume/default/${used}`, field: "spec.from" }));
   return { names: inOrderOfUse(targets, attempt, usedBy).map(({ name }) => name), problems };
 }

@@ -4,7 +4,9 @@ import { type Declaration, DeclarationSchema } from "#gen/api/blixard/v1/apply_p
 import { GroupSchema } from "#gen/api/blixard/v1/group_pb.ts";
 import type { VmSpec as VmSpecMessage } from "#gen/api/blixard/v1/vm_pb.ts";
 import { type Change, ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
+import { ServiceSchema } from "#gen/api/blixard/v1/service_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { hasSameContent } from "#base/same-content.ts";
 import { allKinds, kindNamed } from "#kinds/all-kinds.ts";
 import { isProjectKind, type Kind, type ObjectOf, pathOf, type SpecField } from "#kinds/kind.ts";
 import { type UsedObject, usesOf } from "#kinds/links.ts";
@@ -13,7 +15,7 @@ import { planCreate, planUpdate } from "#kinds/plan-object.ts";
 import { buildSpec, changedFields, type FieldValue, parseSpec, readField } from "#kinds/spec.ts";
 import { invalid } from "#model/names.ts";
 import { vmIdOf } from "#store/repositories/vm-repository.ts";
-import { checkPowers } from "../objects/object-admission.ts";
+import { checkPowers, type ObjectRequest } from "../objects/object-admission.ts";
 import { networkKind, vmsIn } from "#kinds/declared/network/network.ts";
 import { claimOfVolume } from "#kinds/declared/vm-links.ts";
 import { requireRoomToGrow, userOf, volumeKind } from "#kinds/declared/volume.ts";
@@ -36,7 +38,7 @@ import {
   type Planning,
   type Step,
   stepFor,
-  type Target,
+  type DeclaredObject,
   type Transition,
 } from "./steps.ts";
 import {
@@ -53,7 +55,7 @@ import { hasNewMarks } from "#model/secret/credential-marks.ts";
 import { hasSameAfter } from "#model/after.ts";
 
 /** @throws BlixardError INVALID_ARGUMENT */
-function inputOf({ project, name, earlier, declaration: { content, credentialMarks } }: Target) {
+function inputOf({ project, name, earlier, declaration: { content, credentialMarks } }: DeclaredObject) {
   const kind = content.case === "object" ? kindNamed(content.value.kind) : undefined;
   if (content.case !== "object" || kind === undefined) throw new BlixardError("INTERNAL", `${name} has no kind`);
   let spec: Message;
@@ -71,14 +73,14 @@ function inputOf({ project, name, earlier, declaration: { content, credentialMar
 
 /** Each object comes after those that it uses. Otherwise, the order is that of the kinds, then that of the file. */
 export function inOrderOfUse(
-  targets: readonly Target[],
+  targets: readonly DeclaredObject[],
   attempt: Attempt,
-  usedBy: (target: Target) => readonly { readonly path: string; readonly field: string }[] = declaredUses,
-): readonly Target[] {
+  usedBy: (target: DeclaredObject) => readonly { readonly path: string; readonly field: string }[] = declaredUses,
+): readonly DeclaredObject[] {
   const byPath = new Map(targets.map((target) => [pathOf(target), target]));
-  const rankOf = ({ kind }: Target): number => allKinds.findIndex(({ name }) => name === kind);
-  const ordered = new Set<Target>();
-  function visit(target: Target, way: readonly Target[]): void {
+  const rankOf = ({ kind }: DeclaredObject): number => allKinds.findIndex(({ name }) => name === kind);
+  const ordered = new Set<DeclaredObject>();
+  function visit(target: DeclaredObject, way: readonly DeclaredObject[]): void {
     if (ordered.has(target)) return;
     attempt(target.index, () => {
       const longer = [...way, target];
@@ -107,7 +109,7 @@ function usesOfInput(kind: Kind, { project, spec }: Input): readonly UsedObject[
   ];
 }
 
-function declaredUses(target: Target) {
+function declaredUses(target: DeclaredObject) {
   const { kind, input } = inputOf(target);
   const uses = usesOfInput(kind, input);
   return uses.map((used) => ({ path: pathOf(used), field: used.field }));
@@ -119,7 +121,7 @@ function declaredUses(target: Target) {
  */
 export function planObject(
   planning: Planning,
-  target: Target,
+  target: DeclaredObject,
   add: (kind: Kind, object: ObjectOf) => void,
 ): Transition | undefined {
   const { view, planned, pools } = planning;
@@ -144,12 +146,19 @@ export function planObject(
     ...steps,
     step: steps.step && { ...steps.step, startsGuests: startsGuests(before, after) },
     uses,
+    changesOnlySelector: changesOnlySelector(before, after),
     held: heldByObject(kind, before),
     wanted: wantedByObject(kind, before, after),
     withdrawn: before && kind.withdraws?.(before, after, view),
     growth: growthBetween(pools.ofObject(kind, before), pools.ofObject(kind, after)),
   };
   return isMessage(after, GroupSchema) ? withMembers(planning, transition, after) : transition;
+}
+
+function changesOnlySelector(before: ObjectOf | undefined, after: ObjectOf): boolean {
+  if (!isMessage(before, ServiceSchema) || !isMessage(after, ServiceSchema)) return false;
+  const { select } = after.spec;
+  return !hasSameContent(before.spec.select, select) && hasSameContent({ ...before.spec, select }, after.spec);
 }
 
 type Input = ReturnType<typeof inputOf>["input"];
@@ -159,7 +168,7 @@ function changeAt({ timeMs }: Planning): Change {
   return create(ChangeSchema, { time: timeToMessage(timeMs) });
 }
 
-function planCreation(planning: Planning, target: Target, kind: Kind, input: Input): ObjectSteps {
+function planCreation(planning: Planning, target: DeclaredObject, kind: Kind, input: Input): ObjectSteps {
   planning.authorize(kind, "create", target.project);
   const created = { ...input, appliedFrom: target.earlier?.appliedFrom ?? planning.appliedFrom };
   // Any UUID will do, because the object gets another one when it is written.
@@ -172,7 +181,13 @@ function planCreation(planning: Planning, target: Target, kind: Kind, input: Inp
   return { after, step: stepWith(input.spec), untilPruning, giveWay: () => undefined };
 }
 
-function planChange(planning: Planning, target: Target, kind: Kind, input: Input, before: ObjectOf): ObjectSteps {
+function planChange(
+  planning: Planning,
+  target: DeclaredObject,
+  kind: Kind,
+  input: Input,
+  before: ObjectOf,
+): ObjectSteps {
   // Files often share their project, which is never pruned while it has objects.
   const leavesSet = !isProjectKind(kind) && planning.isOfOtherSet(before.metadata.appliedFrom);
   const changes = { ...input, replace: true, ...(leavesSet && { appliedFrom: "" }) };
@@ -193,7 +208,7 @@ function planChange(planning: Planning, target: Target, kind: Kind, input: Input
   const isChanged = (field: string): boolean => difference.fields.some(({ name }) => name === field);
   if (isChanged("network")) requireMovingGuests(planning, target, kind, before);
   const { generation } = before.metadata;
-  const writing = (spec: Message): Step["write"] => ({ verb: "update", kind, input: { ...changes, spec, generation } });
+  const writing = (spec: Message): ObjectRequest => ({ verb: "update", kind, input: { ...changes, spec, generation } });
   const release = kind.withoutClaims && stepFor("release", target, writing(kind.withoutClaims(before.spec)));
   return {
     after,
@@ -220,7 +235,7 @@ function declaredSpecOf({ targets }: Planning, { project, name }: VmIntent): VmS
 }
 
 /** A rule or a service moves at once. Guests that are meant to follow it would be without it until their restart. */
-function requireMovingGuests(planning: Planning, target: Target, kind: Kind, before: ObjectOf): void {
+function requireMovingGuests(planning: Planning, target: DeclaredObject, kind: Kind, before: ObjectOf): void {
   const { view } = planning;
   const name = kind.uses?.(before.spec).find((used) => used.kind === networkKind.name)?.name ?? "";
   const left = view.object(networkKind, target.project, name);

@@ -1,39 +1,33 @@
 /**
- * Checks that the objects of an apply fit together in the end, and finds an order that leads there. Pure.
+ * Finds an order of steps that leads to the declared state. Changes nothing in the cluster. The order has three stages:
  *
- *   steps that need nothing from others ─► for each other step: its holders give way, then the step ─► other deletions
+ *   independent   steps that need nothing from others
+ *   handover      for each other step: its holders give way, and then the step follows
+ *   prune         all other deletions
  *
  * A holder gives way by its deletion, by its own change, or by a release of what it does not keep. A release takes
  * nothing, so it never waits, and a swap needs no special case. If a node has to act first, the step is marked as
- * waiting, and a later plan finds it free.
+ * blocked, and a later plan finds it free.
  *
  * Deleting first would take a service down before its successor is known to work, and deleting last would refuse every
  * rename.
  */
-import { addIn } from "#base/maps.ts";
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
-import { collide, findHolders, isSameClaim } from "#kinds/claims.ts";
-import { rivalsOf } from "#kinds/declared/ingress-claims.ts";
-import { type Claim, type ObjectName, pathOf } from "#kinds/kind.ts";
-import { titleOfObject, valueTaken } from "#kinds/object-errors.ts";
-import { createClaimIndex } from "./claims.ts";
-import { planHandovers } from "./handovers.ts";
-import type { Pool } from "./pools.ts";
-import type { Attempt, Need, Planning, Step, Transition, Way } from "./steps.ts";
-
-/**
- * What freeing a resource does to its holder. An apply chooses the earliest entry that it can. Disks come before a guest
- * because the file prunes them in any case, with the user's consent, while the guest is meant to go on serving.
- */
-const HARMS = ["none", "loses_nothing", "deletes_early", "deletes_disks_early", "stops_guest"] as const;
-type Harm = (typeof HARMS)[number];
-
-function harmOf(holder: Transition, way: Way, mustYieldAnyway: boolean): Harm {
-  if (way.step === undefined) return "none";
-  if (way.stopsGuest) return "stops_guest";
-  if (!holder.isDeleted || mustYieldAnyway) return "loses_nothing";
-  return way.step.change.lostDisks.length > 0 ? "deletes_disks_early" : "deletes_early";
-}
+import { titleOfObject } from "#kinds/object-errors.ts";
+import { createTransitionGraph, type TransitionGraph } from "./conflicts.ts";
+import { type Handovers, planHandovers } from "./handovers.ts";
+import { createPoolLedger, type PoolLedger } from "./pool-ledger.ts";
+import type { Amounts, Pool } from "./pools.ts";
+import { createStepList, firstWait, type StepList, type Wait } from "./step-list.ts";
+import {
+  type Attempt,
+  isImport,
+  type Need,
+  type Planning,
+  type Preemption,
+  type Step,
+  type Transition,
+} from "./steps.ts";
 
 export interface Order {
   readonly steps: readonly Step[];
@@ -41,207 +35,207 @@ export interface Order {
   readonly waits: readonly string[];
 }
 
-/** Reports each claim that two objects would have in the end. */
-export function checkClaims({ view, isInApply }: Planning, transitions: readonly Transition[], attempt: Attempt): void {
-  const final = createClaimIndex<Transition>();
-  const has = ({ held }: Transition, claim: Claim): boolean => held.some((each) => isSameClaim(each, claim));
-  const claims = transitions.flatMap((one) => one.wanted.map((claim) => ({ one, claim, isKept: has(one, claim) })));
-  function requireFree(one: Transition, claim: Claim): void {
-    const outsiders = one.step === undefined ? [] : findHolders(view, claim).filter((holder) => !isInApply(holder));
-    const holder = final.find(claim).find((other) => other !== one) ?? outsiders[0];
-    if (holder === undefined) return;
-    attempt(one.index, () => {
-      throw valueTaken(claim, holder, one.project);
-    });
-  }
-  // The newcomer gets the problem.
-  for (const { one, claim } of claims.toSorted((a, b) => Number(b.isKept) - Number(a.isKept))) {
-    for (const rival of rivalsOf(view, claim)) requireFree(one, rival);
-    final.add(one, [claim]);
-  }
-  for (const one of transitions) for (const claim of one.withdrawn ?? []) requireFree(one, claim);
+/** The functions of this file build one order with these. */
+interface Ordering {
+  readonly graph: TransitionGraph;
+  readonly handovers: Handovers;
+  readonly list: StepList;
+  readonly ledger: PoolLedger;
+  readonly attempt: Attempt;
+  readonly defersPruning: boolean;
+  /** These transitions have their place in the order. */
+  readonly placed: Map<Transition, { readonly wait: Wait; readonly isIndependent: boolean }>;
+  /** These holders have given way. */
+  readonly preempted: Set<Transition>;
 }
 
 /** @param transitions each comes after what it uses, and each deletion before what it uses */
 export async function planOrder(
-  planning: Planning,
+  { view, header }: Planning,
   transitions: readonly Transition[],
   attempt: Attempt,
   turns: Turns,
 ): Promise<Order> {
-  const byPath = new Map(transitions.map((each) => [pathOf(each), each]));
-  const among = (objects: readonly ObjectName[] = []) => objects.flatMap((each) => byPath.get(pathOf(each)) ?? []);
-  const holders = createClaimIndex<Transition>();
-  for (const each of transitions) holders.add(each, each.held);
-  const holdersOf = (one: Transition, claims: readonly Claim[] = []) =>
-    claims.flatMap((need) => holders.find(need).flatMap((holder) => (holder === one ? [] : { holder, need })));
-  const conflictsOf = (one: Transition) => [
-    ...(one.ownNeeds ?? []).map((need) => ({ holder: one, need })),
-    ...holdersOf(one, one.borrowed),
-    // A holder that keeps it is a problem already.
-    ...holdersOf(one, [
-      ...one.wanted.flatMap((claim) => rivalsOf(planning.view, claim)),
-      ...(one.withdrawn ?? []),
-    ]).filter(({ holder, need }) => !holder.wanted.some((kept) => collide(kept, need))),
-  ];
-  const handovers = planHandovers(transitions, (one) => conflictsOf(one).map(({ holder }) => holder));
-  const isDeferred = (one: Transition): boolean => planning.header.deferPruning && handovers.awaitsPruning(one);
-  const steps = new Set<Step>();
-  const waits = new Set<string>();
-  /** These transitions have their place in the order. The value says what they wait for. */
-  const ordered = new Map<Transition, string>();
-  /** These come before all handovers. */
-  const early = new Set<Transition>();
-  const yielded = new Set<Transition>();
-  /** The keys and values are paths: see `Step.takers` and `Step.givers`. */
-  const takersOf = new Map<string, Set<string>>();
-  const giversOf = new Map<string, Set<string>>();
-  const accounts = new Map<Pool, Account>();
-  const accountOf = (pool: Pool) => accounts.getOrInsertComputed(pool, () => ({ free: pool.free, late: 0, wait: "" }));
-  const demandsOf = ({ growth }: Transition) => [...growth].filter(([, amount]) => amount > 0);
-  const isWritten = (one: Transition): boolean => one.step !== undefined && ordered.get(one) === "" && !isDeferred(one);
-
-  function append(step: Step | undefined, wait: string): void {
-    if (wait !== "") waits.add(wait);
-    if (step === undefined) return;
-    step.change.waitsFor ||= wait;
-    steps.add(step);
-  }
-
-  /** Returns what the taker has to wait for, or an empty text. */
-  function makeWay(holder: Transition, taker: Transition, need: Need, reason: string): string {
-    if (holder.isDeleted) addIn(takersOf, pathOf(holder), pathOf(taker));
-    else if (holder !== taker && isWritten(holder)) addIn(giversOf, pathOf(taker), pathOf(holder));
-    const way = holder.giveWay(need, isWritten(holder));
-    way?.check?.(reason);
-    const earlier = holder.isDeleted ? makeWayFor(holder, taker, reason) : "";
-    if (way?.step !== undefined) way.step.change.reason ||= reason;
-    append(way?.step, earlier);
-    const wait = way?.wait ?? earlier;
-    if (wait !== "") waits.add(wait);
-    if (way?.stopsGuest && holder.step !== undefined) holder.step.change.waitsFor = wait;
-    yielded.add(holder);
-    return wait;
-  }
-
-  function makeWayFor(one: Transition, taker = one, reason?: string): string {
-    const free = (holder: Transition, need: Need): string =>
-      makeWay(holder, taker, need, reason ?? `${titleOfObject(one)} needs ${need.description}`);
-    return firstOf([
-      ...conflictsOf(one).map(({ holder, need }) => free(holder, need)),
-      ...among(one.displaced).map((holder) => free(holder, { description: "its place on a node" })),
-    ]);
-  }
-
-  /** The last one is taken first. */
-  function findGivers(pool: Pool): Transition[] {
-    const contested = new Set(
-      transitions.flatMap((each) => (each.isDeleted ? [] : conflictsOf(each))).map(({ holder }) => holder),
-    );
-    const givers = transitions.flatMap((giver) => {
-      const way = (giver.growth.get(pool) ?? 0) < 0 ? giver.giveWay(pool, isWritten(giver)) : undefined;
-      if (way === undefined) return [];
-      return [{ giver, rank: HARMS.indexOf(harmOf(giver, way, yielded.has(giver) || contested.has(giver))) }];
-    });
-    const amountOf = (giver: Transition): number => -(giver.growth.get(pool) ?? 0);
-    const sorted = givers.toSorted((a, b) => a.rank - b.rank || amountOf(b.giver) - amountOf(a.giver));
-    return sorted.map(({ giver }) => giver).toReversed();
-  }
-
-  function take(one: Transition, pool: Pool, amount: number): string {
-    const account = accountOf(pool);
-    while (account.free < amount) {
-      // Nothing is removed before an import, which may fail.
-      const giver = isImport(one) ? undefined : (account.givers ??= findGivers(pool)).pop();
-      if (giver === undefined) throw pool.refuse(one, amount + Math.max(0, pool.free - account.free));
-      const freed = -(giver.growth.get(pool) ?? 0);
-      const wait = makeWay(giver, one, pool, `${titleOfObject(one)} needs ${pool.description}`);
-      for (const each of [giver, ...among(giver.displaced)]) handovers.tie(one, each);
-      account.free += freed;
-      if (wait !== "") Object.assign(account, { late: account.late + freed, wait });
-    }
-    account.free -= amount;
-    return account.free < account.late ? account.wait : "";
-  }
-
-  function order(one: Transition): string {
-    const known = ordered.get(one);
-    if (known !== undefined) return known;
-    const uses = among(one.uses).filter(({ isDeleted }) => !isDeleted);
-    const waitsOfUses = uses.map(order);
-    for (const used of uses) if (!early.has(used)) handovers.tie(one, used);
-    const wait = firstOf(
-      attempt(one.index, () => [
-        ...waitsOfUses,
-        isDeferred(one) ? "" : makeWayFor(one),
-        ...demandsOf(one).map(([pool, amount]) => take(one, pool, amount)),
-      ]),
-    );
-    ordered.set(one, wait);
-    append(isDeferred(one) ? one.untilPruning?.step : one.step, wait);
-    return wait;
-  }
-
-  /** A volume must have left its VM, and a stopped VM must have left its old network and image. */
-  function deleteLast(one: Transition, step: Step, handover: string): void {
-    if (planning.header.deferPruning) return append(step, "");
-    const detaches = conflictsOf(one).map(({ holder, need }) => holder.giveWay(need, true)?.wait ?? "");
-    const need = { description: titleOfObject(one) };
-    const stops = among(one.displaced)
-      .filter(({ endsStopped }) => endsStopped)
-      .map((vm) => {
-        const way = vm.giveWay(need, true);
-        // Its own step stops it, or else ends what is pending.
-        if (way?.stopsGuest || vm.step !== undefined) return way?.wait ?? "";
-        return firstOf(attempt(vm.index, () => [makeWay(vm, one, need, `${need.description} is deleted`)]));
-      });
-    append(step, firstOf([handover, ...detaches, ...stops]));
-  }
-
-  const isFree = (one: Transition): boolean =>
-    conflictsOf(one).length + among(one.displaced).length === 0 &&
-    among(one.uses).every((used) => ordered.has(used)) &&
-    demandsOf(one).every(([pool, amount]) => accountOf(pool).free >= amount);
-
+  const graph = createTransitionGraph(view, transitions);
+  const handovers = planHandovers(transitions, (one) => graph.conflictsOf(one).map(({ holder }) => holder));
+  const list = createStepList();
+  const ordering: Ordering = {
+    graph,
+    handovers,
+    list,
+    ledger: createPoolLedger(),
+    attempt,
+    defersPruning: header.deferPruning,
+    placed: new Map(),
+    preempted: new Set(),
+  };
   const staying = transitions.filter(({ isDeleted }) => !isDeleted);
-  const blocked = await flatMapInTurns(staying, turns, (one) => {
-    if (!isFree(one) || handovers.hasPartner(one)) return [one];
-    early.add(one);
-    order(one);
+  const dependent = await flatMapInTurns(staying, turns, (one) => {
+    if (!isFree(ordering, one) || handovers.hasPartner(one)) return [one];
+    place(ordering, one, true);
     return [];
   });
-  const freeCount = steps.size;
-  // A holder that can give way by its own change needs no release.
-  await flatMapInTurns(blocked, turns, (one) => (isFree(one) ? [order(one)] : []));
-  await flatMapInTurns(blocked, turns, (one) => [order(one)]);
-  const handover = firstOf([...waits]);
-  const sorted = [...steps]
-    .map((step, index) => ({
-      ...step,
-      isHandover: index >= freeCount,
-      takers: takersOf.get(pathOf(step.change))?.values().toArray(),
-      givers: giversOf.get(pathOf(step.change))?.values().toArray(),
-    }))
-    .toSorted((a, b) => Number(a.change.waitsFor !== "") - Number(b.change.waitsFor !== ""));
-  for (const one of transitions)
-    if (one.isDeleted && one.step !== undefined && !steps.has(one.step)) deleteLast(one, one.step, handover);
-  const last = [...steps].slice(sorted.length).map((step) => ({ ...step, isDeferred: planning.header.deferPruning }));
-  return { steps: [...handovers.join(sorted), ...last], waits: [...waits] };
+
+  list.beginStage("handover");
+  // A holder that can give way by its own change needs no release, so the free ones come first.
+  await flatMapInTurns(dependent, turns, (one) => (isFree(ordering, one) ? [place(ordering, one)] : []));
+  await flatMapInTurns(dependent, turns, (one) => [place(ordering, one)]);
+
+  list.beginStage("prune");
+  const handoverWait = firstWait(list.waits());
+  for (const one of transitions) {
+    if (!one.isDeleted || one.step === undefined || list.has(one.step)) continue;
+    list.append(one.step, header.deferPruning ? undefined : firstWait([handoverWait, ...vacate(ordering, one)]));
+  }
+  return { steps: handovers.join(list.steps()), waits: list.waits() };
 }
 
-interface Account {
-  /** This much of the pool is free after the steps so far. */
-  free: number;
-  /** This part of all that was freed is only there after the wait. */
-  late: number;
-  wait: string;
-  givers?: Transition[];
+function demandsOf({ growth }: Transition): Amounts {
+  return [...growth].filter(([, amount]) => amount > 0);
 }
 
-function isImport({ step }: Transition): boolean {
-  return step !== undefined && step.write === undefined;
+function freedBy({ growth }: Transition, pool: Pool): number {
+  return -(growth.get(pool) ?? 0);
 }
 
-function firstOf(waits: readonly string[]): string {
-  return waits.find((wait) => wait !== "") ?? "";
+/** Returns whether the step can come next, although nobody gives way. */
+function isFree({ graph, ledger, placed }: Ordering, one: Transition): boolean {
+  return (
+    graph.conflictsOf(one).length + graph.among(one.displaced).length === 0 &&
+    graph.among(one.uses).every((used) => placed.has(used)) &&
+    demandsOf(one).every(([pool, amount]) => ledger.freeOf(pool) >= amount)
+  );
+}
+
+function awaitsPruning({ defersPruning, handovers }: Ordering, one: Transition): boolean {
+  return defersPruning && handovers.awaitsPruning(one);
+}
+
+/** Returns whether the object's own step is written before the steps that are appended now. */
+function isWritten(ordering: Ordering, one: Transition): boolean {
+  const placement = ordering.placed.get(one);
+  if (one.step === undefined || placement === undefined) return false;
+  return placement.wait === undefined && !awaitsPruning(ordering, one);
+}
+
+/** Appends the step, after the steps of all that it uses, and of all that must give way to it. */
+function place(ordering: Ordering, one: Transition, isIndependent = false): Wait {
+  const { graph, handovers, list, placed, attempt } = ordering;
+  const known = placed.get(one);
+  if (known !== undefined) return known.wait;
+  const uses = graph.among(one.uses).filter(({ isDeleted }) => !isDeleted);
+  const waitsOfUses = uses.map((used) => place(ordering, used));
+  for (const used of uses) if (placed.get(used)?.isIndependent !== true) handovers.tie(one, used);
+  const isDeferred = awaitsPruning(ordering, one);
+  const wait = firstWait(
+    attempt(one.index, () => [
+      ...waitsOfUses,
+      isDeferred ? undefined : preemptHolders(ordering, one, one),
+      ...demandsOf(one).map(([pool, amount]) => takeFromPool(ordering, one, pool, amount)),
+    ]),
+  );
+  placed.set(one, { wait, isIndependent });
+  list.append(isDeferred ? one.untilPruning?.step : one.step, wait);
+  return wait;
+}
+
+interface Demand {
+  readonly taker: Transition;
+  readonly need: Need;
+  /** For example "VM b needs volume data". */
+  readonly reason: string;
+}
+
+/** Appends the steps by which the holder frees what the taker needs. Returns what the taker has to wait for. */
+function preempt(ordering: Ordering, holder: Transition, { taker, need, reason }: Demand): Wait {
+  const { list } = ordering;
+  const isHolderWritten = isWritten(ordering, holder);
+  if (holder.isDeleted) list.addTaker(holder, taker);
+  else if (holder !== taker && isHolderWritten) list.addGiver(taker, holder);
+  const preemption = holder.giveWay(need, isHolderWritten);
+  preemption?.check?.(reason);
+  const waitOfHolder = holder.isDeleted ? preemptHolders(ordering, holder, taker, reason) : undefined;
+  list.append(preemption?.step, waitOfHolder, reason);
+  const wait = preemption?.wait ?? waitOfHolder;
+  list.addWait(wait);
+  if (preemption?.stopsGuest && holder.step !== undefined && wait !== undefined) list.block(holder.step, wait);
+  ordering.preempted.add(holder);
+  return wait;
+}
+
+/** Clears the way for the step of `one`. That is the taker itself, or an object that is deleted early for the taker. */
+function preemptHolders(ordering: Ordering, one: Transition, taker: Transition, reason?: string): Wait {
+  const { graph } = ordering;
+  const displaced = graph
+    .among(one.displaced)
+    .map((holder) => ({ holder, need: { description: "its place on a node" } }));
+  return firstWait(
+    [...graph.conflictsOf(one), ...displaced].map(({ holder, need }) =>
+      preempt(ordering, holder, { taker, need, reason: reason ?? reasonOf(one, need) }),
+    ),
+  );
+}
+
+function reasonOf(taker: Transition, { description }: Need): string {
+  return `${titleOfObject(taker)} needs ${description}`;
+}
+
+/** @throws BlixardError if the pool stays too small, although all givers have given way */
+function takeFromPool(ordering: Ordering, taker: Transition, pool: Pool, amount: number): Wait {
+  const { graph, handovers, ledger } = ordering;
+  // Nothing is removed before an import, which may fail.
+  const mayPreempt = taker.step === undefined || !isImport(taker.step);
+  while (ledger.freeOf(pool) < amount) {
+    const giver = mayPreempt ? ledger.nextGiver(pool, () => rankGivers(ordering, pool)) : undefined;
+    if (giver === undefined) throw pool.refuse(taker, amount + Math.max(0, pool.free - ledger.freeOf(pool)));
+    const wait = preempt(ordering, giver, { taker, need: pool, reason: reasonOf(taker, pool) });
+    for (const each of [giver, ...graph.among(giver.displaced)]) handovers.tie(taker, each);
+    ledger.deposit(pool, freedBy(giver, pool), wait);
+  }
+  return ledger.withdraw(pool, amount);
+}
+
+/**
+ * What freeing a resource does to its holder. An apply chooses the earliest entry that it can. Disks come before a guest
+ * because the file prunes them in any case, with the user's consent, while the guest is meant to go on serving.
+ */
+const HARMS = ["none", "loses_nothing", "deletes_early", "deletes_disks_early", "stops_guest"] as const;
+
+function harmOf(holder: Transition, { step, stopsGuest }: Preemption, givesWayAnyway: boolean): (typeof HARMS)[number] {
+  if (step === undefined) return "none";
+  if (stopsGuest) return "stops_guest";
+  if (!holder.isDeleted || givesWayAnyway) return "loses_nothing";
+  return step.change.lostDisks.length > 0 ? "deletes_disks_early" : "deletes_early";
+}
+
+/** Returns the objects that can free some of the pool. The least harm comes first, and then the largest amount. */
+function rankGivers(ordering: Ordering, pool: Pool): readonly Transition[] {
+  const { graph, preempted } = ordering;
+  const conflicts = graph.transitions.flatMap((each) => (each.isDeleted ? [] : graph.conflictsOf(each)));
+  const givingWay = preempted.union(new Set(conflicts.map(({ holder }) => holder)));
+  return graph.transitions
+    .flatMap((giver) => {
+      const preemption = freedBy(giver, pool) > 0 ? giver.giveWay(pool, isWritten(ordering, giver)) : undefined;
+      return preemption ? { giver, rank: HARMS.indexOf(harmOf(giver, preemption, givingWay.has(giver))) } : [];
+    })
+    .toSorted((a, b) => a.rank - b.rank || freedBy(b.giver, pool) - freedBy(a.giver, pool))
+    .map(({ giver }) => giver);
+}
+
+/** Before its deletion, a volume must have left its VM, and a stopped VM must have left its old network and image. */
+function vacate(ordering: Ordering, deleted: Transition): readonly Wait[] {
+  const { graph, attempt } = ordering;
+  const detaches = graph.conflictsOf(deleted).map(({ holder, need }) => holder.giveWay(need, true)?.wait);
+  const need = { description: titleOfObject(deleted) };
+  const stops = graph
+    .among(deleted.displaced)
+    .filter(({ endsStopped }) => endsStopped)
+    .flatMap((vm) => {
+      const preemption = vm.giveWay(need, true);
+      // The VM's own step stops it, or else ends what is pending.
+      if (preemption?.stopsGuest || vm.step !== undefined) return [preemption?.wait];
+      const demand = { taker: deleted, need, reason: `${need.description} is deleted` };
+      return attempt(vm.index, () => [preempt(ordering, vm, demand)]);
+    });
+  return [...detaches, ...stops];
 }

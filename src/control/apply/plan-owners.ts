@@ -29,7 +29,7 @@ import type { Vm } from "#model/vm/vm.ts";
 import { vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { findUsedImage } from "./plan-images.ts";
 import { type Amounts, growthBetween } from "./pools.ts";
-import type { Planning, Target, Transition } from "./steps.ts";
+import type { Planning, DeclaredObject, Transition } from "./steps.ts";
 import { hideCommands } from "../secret/shown-texts.ts";
 import { changedVariables } from "./variables.ts";
 import { JobSchema } from "#gen/api/blixard/v1/job_pb.ts";
@@ -53,7 +53,7 @@ export function isOnItsWayOut(view: KindView, vm: Vm): boolean {
 }
 
 /** Keeps the image and the volumes of the object's VMs from being pruned. @throws BlixardError if one is missing */
-export function useImageAndVolumes(planning: Planning, target: Target, spec: Message): void {
+export function useImageAndVolumes(planning: Planning, target: DeclaredObject, spec: Message): void {
   const template = templateOf(spec);
   findUsedImage(planning, target, template || (vmOf(spec)?.image ?? ""), template ? "template" : "spec.vm.image");
   for (const { image } of vmOf(spec)?.programs ?? [])

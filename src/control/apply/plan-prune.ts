@@ -12,7 +12,7 @@ import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { requireRightToWeaken } from "../objects/object-admission.ts";
 import { ownersOfVolume } from "../objects/volume-owners.ts";
-import { type Planning, type Step, stepFor, type Transition } from "./steps.ts";
+import { type Planning, type Step, type StepCall, stepFor, type Transition } from "./steps.ts";
 import { heldByObject, heldByVm } from "./claims.ts";
 import { withoutVms } from "./planned-view.ts";
 import { growthBetween } from "./pools.ts";
@@ -209,7 +209,7 @@ function planVmDeletion({ view, header }: Planning, object: ObjectName, { intent
   if (lostDisks.length > 0 && !header.deleteDisks) {
     throw wouldLoseData(`${describeObject(object)} with its persistent disks: ${lostDisks.join(", ")}`);
   }
-  const write: Step["write"] = ({ vms }, request, signal) => vms.changeVm("delete", { ...request, vm: id }, signal);
+  const write: StepCall = ({ vms }, request, signal) => vms.changeVm("delete", { ...request, vm: id }, signal);
   return [stepFor("delete", object, write, { lostDisks })];
 }
 

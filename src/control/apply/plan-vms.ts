@@ -40,16 +40,18 @@ import {
 import { checkUserData } from "../vm/user-data.ts";
 import { findUsedImage } from "./plan-images.ts";
 import { heldByVm, wantedByVm } from "./claims.ts";
-import { findOwnNeeds, waysOfVm } from "./give-way.ts";
+import { findOwnNeeds, preemptionsOfVm } from "./give-way.ts";
 import { growthBetween } from "./pools.ts";
 import {
+  changeFor,
   LEAVES_SET,
   NEW_MARKS,
   NEW_ORDER,
   type Planning,
   type Step,
+  type StepCall,
   stepFor,
-  type Target,
+  type DeclaredObject,
   type Transition,
 } from "./steps.ts";
 import { hideCommands } from "../secret/shown-texts.ts";
@@ -81,7 +83,7 @@ interface VmPlanning extends Planning {
 }
 
 /** Call it when the objects of declared kinds are planned. */
-export function createVmPlanner(common: Planning): (target: Target) => Transition | undefined {
+export function createVmPlanner(common: Planning): (target: DeclaredObject) => Transition | undefined {
   const { view, planned } = common;
   const planning = { ...common, whyNoRoom: createRoomCheck(planned) };
   const exists = ({ kind, project, name }: ObjectName): boolean => {
@@ -156,7 +158,7 @@ function claimsOf(
 
 function planCreation(
   planning: Planning,
-  target: Target,
+  target: DeclaredObject,
   { declared, input, values, image, settings, uses, valueSources }: Wanted,
 ): Transition {
   if (image !== undefined) checkFitsTemplate(values, image);
@@ -193,7 +195,7 @@ function planCreation(
   };
 }
 
-function planChange(planning: VmPlanning, target: Target, vm: Vm, wanted: Wanted): Transition {
+function planChange(planning: VmPlanning, target: DeclaredObject, vm: Vm, wanted: Wanted): Transition {
   const { intent } = vm;
   if (isBeingDeleted(intent)) throw stateConflict("update", vm);
   if (intent.owner !== undefined)
@@ -245,13 +247,13 @@ function planChange(planning: VmPlanning, target: Target, vm: Vm, wanted: Wanted
     ownNeeds: changed.includes("volumes") ? findOwnNeeds(vm, next) : [],
     growth: isSettled ? new Map() : growthBetween(pools.ofStoredVm(intent), pools.ofVm(next)),
     displaced: namesOf(gone),
-    giveWay: (need, isWritten) => (giveWay ??= waysOfVm(planning, target, vm, next))(need, isWritten),
+    giveWay: (need, isWritten) => (giveWay ??= preemptionsOfVm(planning, target, vm, next))(need, isWritten),
   };
 }
 
 function planStep(
   planning: Planning,
-  target: Target,
+  target: DeclaredObject,
   vm: Vm,
   { declared, input, values, settings, valueSources }: Wanted,
   changed: readonly VmFieldName[],
@@ -270,7 +272,7 @@ function planStep(
     imageDigest: target.earlier?.version?.imageDigest,
     ...(leavesSet && { appliedFrom: "" }),
   };
-  const write: Step["write"] = async ({ vms }, request, signal) => {
+  const write: StepCall = async ({ vms }, request, signal) => {
     const named = { ...request, vm: intent.id };
     const whole = { spec: { ...input, image: values.image }, removedLabels: [], isWhole: true, replaceRootDisk };
     if (needsUpdate) await vms.updateVm({ ...named, ...whole, ...origin }, signal);
@@ -323,12 +325,16 @@ export function describePending(vm: Vm): PlannedChange {
   const secrets = Object.entries(next.secretVersions ?? {}).filter(
     ([name, version]) => (intent.secretVersions?.[name] ?? version) !== version,
   );
-  return stepFor("restart", { ...intent, kind: "vm" }, undefined, {
-    fields: fieldChangesOf(running, changed, { ...next, valueSources: intent.valueSources }),
-    before: showFields(hideCommands(intent.spec, intent.valueSources), changed, false),
-    after: showFields(hideCommands(next.spec, intent.valueSources), changed, false),
-    notes: secrets.map(([name]) => `secret ${name} has a new value`),
-  }).change;
+  return changeFor(
+    "restart",
+    { ...intent, kind: "vm" },
+    {
+      fields: fieldChangesOf(running, changed, { ...next, valueSources: intent.valueSources }),
+      before: showFields(hideCommands(intent.spec, intent.valueSources), changed, false),
+      after: showFields(hideCommands(next.spec, intent.valueSources), changed, false),
+      notes: secrets.map(([name]) => `secret ${name} has a new value`),
+    },
+  );
 }
 
 /** After a restore under another name, the file may still declare the volume whose data was ruined. */
@@ -353,7 +359,7 @@ function findSwap(spec: VmSpec, next: VmSpec): { readonly removed: string; reado
   return undefined;
 }
 
-function parseWanted(planning: Planning, target: Target, own: ImageManifest | undefined): Wanted {
+function parseWanted(planning: Planning, target: DeclaredObject, own: ImageManifest | undefined): Wanted {
   const { content } = target.declaration;
   const declared = content.case === "vm" ? content.value : create(VmDeclarationSchema);
   const { template } = declared;
@@ -378,7 +384,7 @@ function parseWanted(planning: Planning, target: Target, own: ImageManifest | un
 /** The source of a missing image says what kind it is. Without a source, it is like the VM's present image. */
 function guessSettings(
   { targets }: Planning,
-  { project }: Target,
+  { project }: DeclaredObject,
   values: VmSpecValues,
   own: ImageManifest | undefined,
 ): VmSettings {

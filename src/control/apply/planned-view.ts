@@ -16,11 +16,11 @@ import {
 import { createKeyIndex } from "#kinds/key-index.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { mustBeProvided } from "./plan-images.ts";
-import type { Target } from "./steps.ts";
+import type { DeclaredObject } from "./steps.ts";
 
 export function createPlannedView(
   stored: StoreView,
-  declared: ReadonlyMap<string, Target>,
+  declared: ReadonlyMap<string, DeclaredObject>,
   isInApply: (object: ObjectName) => boolean,
   reservedAddresses: ReadonlySet<string>,
 ) {

@@ -19,8 +19,7 @@ import type { Request } from "../request.ts";
 import type { VmAdmission } from "../vm/vm-admission.ts";
 import type { Pool, Pools } from "./pools.ts";
 
-/** One declared object. */
-export interface Target extends ObjectName {
+export interface DeclaredObject extends ObjectName {
   /** Position of the declaration in the request. */
   readonly index: number;
   readonly declaration: Declaration;
@@ -36,27 +35,44 @@ export interface Writers {
   deleteImage(image: ProjectObject, signal: AbortSignal): Promise<unknown>;
 }
 
-export interface Step {
-  readonly change: PlannedChange;
-  /** It is undefined if the caller has to provide the object. */
-  readonly write:
-    | ObjectRequest
-    | ((writers: Writers, request: Request, signal: AbortSignal) => Promise<unknown>)
-    | undefined;
-  /** These objects must exist before the caller can provide this one. */
-  readonly needs?: readonly ObjectName[];
-  /** It must not begin before all earlier steps are written. */
-  readonly isHandover?: boolean;
+export type StepCall = (writers: Writers, request: Request, signal: AbortSignal) => Promise<unknown>;
+
+/** Says how a step takes effect. */
+export type Effect =
+  /** Several of these can be stored in one transaction. */
+  | { readonly kind: "object"; readonly request: ObjectRequest }
+  | { readonly kind: "call"; readonly call: StepCall }
+  /** Only the client can import an image or save a template. The objects in `needs` must exist for that. */
+  | { readonly kind: "import"; readonly needs: readonly ObjectName[] };
+
+/** Says when a step may be written. `plan-order.ts` decides that. */
+export type Stage =
+  /** It needs nothing that another step frees. */
+  | { readonly kind: "independent" }
+  | HandoverStage
+  /** It comes when everything else works. */
+  | { readonly kind: "prune" };
+
+/** The step frees something for another step, or takes it. It must not begin before all earlier steps are written. */
+export interface HandoverStage {
+  readonly kind: "handover";
   /** It is stored in one transaction with the step before it. */
-  readonly joinsPrevious?: boolean;
-  /** It is left to a plan without `deferPruning`. */
-  readonly isDeferred?: boolean;
-  /** New guests follow from it, so `after` applies. */
-  readonly startsGuests?: boolean;
-  /** It is an early deletion, which has no use until the first of the objects with these paths may start. */
-  readonly takers?: readonly string[] | undefined;
+  readonly joinsPrevious: boolean;
+  /** An early deletion has no use until the first of the objects with these paths may start. */
+  readonly takers: readonly string[];
   /** It needs what the steps of the objects with these paths free. */
-  readonly givers?: readonly string[] | undefined;
+  readonly givers: readonly string[];
+}
+
+export interface Step {
+  /** Users see this. */
+  readonly change: PlannedChange;
+  readonly effect: Effect;
+  readonly stage: Stage;
+  /** A node has to free something first, so only a later plan can write the step. */
+  readonly isBlocked: boolean;
+  /** New guests follow from it, so `after` applies. */
+  readonly startsGuests: boolean;
 }
 
 /** Says how one object gets from its present state to the declared one, and what that takes from others or frees. */
@@ -66,6 +82,8 @@ export interface Transition extends ObjectName {
   /** It is undefined if the change is already stored, or if there is none. */
   readonly step: Step | undefined;
   readonly isDeleted?: boolean;
+  /** It is a service that selects other VMs, and has no other change. */
+  readonly changesOnlySelector?: boolean;
   /** It is a VM that no restart will give its pending settings. */
   readonly endsStopped?: boolean;
   readonly held: readonly Claim[];
@@ -87,12 +105,13 @@ export interface Transition extends ObjectName {
    * Returns undefined if the object cannot free its part of a pool early.
    * @param isWritten its own step comes before that of the taker
    */
-  giveWay(need: Need, isWritten: boolean): Way | undefined;
+  giveWay(need: Need, isWritten: boolean): Preemption | undefined;
 }
 
 export type Need = Claim | Pool | { readonly description: string };
 
-export interface Way {
+/** Says how a holder frees what another object needs. */
+export interface Preemption {
   /** Each call of `giveWay` returns the same object for the same step. */
   readonly step?: Step | undefined;
   /** After the step, a node still has to do this. */
@@ -119,13 +138,13 @@ export interface Planning extends Caller {
   readonly header: ApplyHeader;
   readonly pools: Pools;
   /** The keys are their paths. */
-  readonly targets: ReadonlyMap<string, Target>;
+  readonly targets: ReadonlyMap<string, DeclaredObject>;
   readonly appliedFrom: string;
   /** The apply prunes these VMs, or they are being deleted already. */
   readonly leavingVms: readonly Vm[];
   readonly timeMs: number;
   /** Records what a declared object needs, so that it is not pruned. */
-  use(target: Target, ...used: readonly UsedObject[]): void;
+  use(target: DeclaredObject, ...used: readonly UsedObject[]): void;
   /** Returns whether the object is declared or on its way out, so that it has a transition. */
   readonly isInApply: (object: ObjectName) => boolean;
   /** Returns whether another file could prune a declared object with this value of `appliedFrom`. */
@@ -134,17 +153,42 @@ export interface Planning extends Caller {
   requireRestart(reason: string): void;
 }
 
-export function stepFor(
-  action: "create" | "update" | "delete" | "stop" | "release" | "restart" | "restored" | "run",
-  { kind, project, name, index }: ObjectName & { readonly index?: number },
-  write: Step["write"],
-  details: Pick<
-    MessageInitShape<typeof PlannedChangeSchema>,
-    "fields" | "before" | "after" | "lostDisks" | "swapsVolume" | "warnings" | "notes"
-  > = {},
-): Step {
+type Action = "create" | "update" | "delete" | "stop" | "release" | "restart" | "restored" | "run";
+type Subject = ObjectName & { readonly index?: number };
+type Details = Pick<
+  MessageInitShape<typeof PlannedChangeSchema>,
+  "fields" | "before" | "after" | "lostDisks" | "swapsVolume" | "warnings" | "notes"
+>;
+
+export function changeFor(action: Action, { kind, project, name, index }: Subject, details: Details): PlannedChange {
   const change = { action, kind, project, name, ...(index !== undefined && { declaration: index }), ...details };
-  return { change: create(PlannedChangeSchema, change as MessageInitShape<typeof PlannedChangeSchema>), write };
+  return create(PlannedChangeSchema, change as MessageInitShape<typeof PlannedChangeSchema>);
+}
+
+const UNORDERED = { stage: { kind: "independent" }, isBlocked: false, startsGuests: false } as const;
+
+export function stepFor(
+  action: Action,
+  subject: Subject,
+  write: ObjectRequest | StepCall,
+  details: Details = {},
+): Step {
+  const effect: Effect =
+    typeof write === "function" ? { kind: "call", call: write } : { kind: "object", request: write };
+  return { ...UNORDERED, change: changeFor(action, subject, details), effect };
+}
+
+export function importStepFor(
+  action: Action,
+  subject: Subject,
+  needs: readonly ObjectName[],
+  details: Details = {},
+): Step {
+  return { ...UNORDERED, change: changeFor(action, subject, details), effect: { kind: "import", needs } };
+}
+
+export function isImport({ effect }: Step): boolean {
+  return effect.kind === "import";
 }
 
 /** The object leaves the set of the file that has created it. */

@@ -15,7 +15,7 @@ import { keyOfPair } from "#model/names.ts";
 import { hasCredential } from "#model/secret/credentials.ts";
 import { commandTextsOf, type WithCommands } from "#model/command-texts.ts";
 import { digestOf } from "../secret/shown-texts.ts";
-import type { Target } from "./steps.ts";
+import type { DeclaredObject } from "./steps.ts";
 
 interface Variables {
   /** `NAME=value` each. */
@@ -31,7 +31,7 @@ const MAXIMUM_HIDDEN_TEXTS = 256;
  */
 export function sourcesOf(
   author: Principal,
-  { declaration, earlier: wayBack }: Target,
+  { declaration, earlier: wayBack }: DeclaredObject,
   settings: WithCommands & Pick<Variables, "environment">,
   earlier: ValueSources | undefined,
 ) {

@@ -39,7 +39,7 @@ import { checkHeader } from "../apply-set.ts";
 import { type ApplyInput, type Plan, planApply, problemOf } from "../plan-apply.ts";
 import { findImported, stepBack } from "../plan-images.ts";
 import { reserveAddresses } from "../reserve-addresses.ts";
-import type { Caller, Step, Writers } from "../steps.ts";
+import { type Caller, isImport, type Step, type Writers } from "../steps.ts";
 import { byObject, chooseWayBack, headerOfReturn } from "./earlier.ts";
 import { type Judge, plannedVersionsOf } from "./judge-parts.ts";
 import { firstIdOf, lineageOf, turnedBack } from "./lineage.ts";
@@ -125,7 +125,7 @@ export function createApplyRequests(options: ApplyRequestOptions) {
     }
     if (plan.problems.length > 0) return unstored;
     // Only the caller can provide images, so no record waits for them. It gets what it needs for that, such as its project.
-    if (plan.steps.some(({ write }) => write === undefined))
+    if (plan.steps.some(isImport))
       return given.header.onlyIfComplete
         ? unstored
         : { ...unstored, plan: await writeNow(input, plan, findPreparations(plan.steps), writers, signal) };

@@ -15,7 +15,7 @@ import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Logger } from "#telemetry/port.ts";
 import type { Plan } from "../plan-apply.ts";
-import type { Step } from "../steps.ts";
+import { isImport, type Step } from "../steps.ts";
 import { isEarlier } from "./earlier.ts";
 import type { ApplyPorts, Journal } from "./journal.ts";
 import { type Judge, type PartJudge, plannedVersionsOf } from "./judge-parts.ts";
@@ -95,7 +95,7 @@ export async function planNow(run: Run, course: Course, isPruning: boolean): Pro
     if (problem !== undefined) return failureOfProblem(plan, problem);
     const isSettled = isPruning ? () => true : journal.isSettled;
     const steps = plan.steps.filter(
-      (step) => step.write !== undefined && !isRepetition(view(), step, lineageOf(record), isSettled),
+      (step) => !isImport(step) && !isRepetition(view(), step, lineageOf(record), isSettled),
     );
     return { ...plan, steps };
   } catch (error) {
@@ -210,7 +210,7 @@ export async function prune(run: Run, course: Course, isDue: (step: Step) => boo
     if ("message" in plan) return plan;
     const steps = plan.steps.filter(isDue);
     const refusal = await journal.write(
-      steps.filter(({ change }) => change.waitsFor === ""),
+      steps.filter(({ isBlocked }) => !isBlocked),
       plan.reservedAddresses,
     );
     const failure = refusal && judgeRefusal(refusal);

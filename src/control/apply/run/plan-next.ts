@@ -61,7 +61,7 @@ interface Judgement extends PartVerdict {
 
 export function planNext(facts: Facts): Next {
   const { view, judge, lineage, plan, isGoingBack } = facts;
-  const steps = facts.steps.filter(({ isDeferred }) => isDeferred !== true);
+  const steps = facts.steps.filter(({ stage }) => stage.kind !== "prune");
   const unwritten = new Set(steps.map(({ change }) => pathOf(change)));
   const vms = facts.restartsVms ? plan.targets.filter((each) => !unwritten.has(pathOf(each))) : [];
   const restarts = findRestarts(view, vms, lineage);
@@ -83,7 +83,7 @@ export function planNext(facts: Facts): Next {
 
   const gate = createGate(facts, owed);
   const isHeld = (path: string): boolean => starting.has(path) && gate.whyClosed(path) !== undefined;
-  const due = steps.filter((step) => step.change.waitsFor === "" && !isStepHeld(step, isHeld));
+  const due = steps.filter((step) => !step.isBlocked && !isStepHeld(step, isHeld));
   if (due.length > 0) return { kind: "write", steps: due };
   const turn = planRestart(
     facts,
@@ -177,9 +177,11 @@ function createGate({ judge, plan }: Facts, owed: ReadonlySet<string>) {
 }
 
 /** A VM that stays gives way at once, because it may be waiting for the one that needs its port. */
-function isStepHeld({ change, takers, givers = [] }: Step, isHeld: (path: string) => boolean): boolean {
+function isStepHeld({ change, stage }: Step, isHeld: (path: string) => boolean): boolean {
   if (change.action === "stop" || change.action === "release") return false;
-  return isHeld(pathOf(change)) || givers.some(isHeld) || takers?.every(isHeld) === true;
+  if (isHeld(pathOf(change))) return true;
+  if (stage.kind !== "handover") return false;
+  return stage.givers.some(isHeld) || (stage.takers.length > 0 && stage.takers.every(isHeld));
 }
 
 /** One VM restarts at a time, and only while the others work. */

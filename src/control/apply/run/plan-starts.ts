@@ -9,7 +9,7 @@ import { isStopped, needsStop } from "#model/vm/vm-intent.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Plan } from "../plan-apply.ts";
-import { type Step, stepFor, type Target } from "../steps.ts";
+import { type Step, type StepCall, stepFor, type DeclaredObject } from "../steps.ts";
 import type { Lineage } from "./lineage.ts";
 
 export interface Restart {
@@ -21,14 +21,18 @@ export interface Restart {
 }
 
 /** VMs that are down come first, because their restart costs nothing. */
-export function findRestarts(view: StoreView, targets: readonly Target[], lineage: Lineage): readonly Restart[] {
+export function findRestarts(
+  view: StoreView,
+  targets: readonly DeclaredObject[],
+  lineage: Lineage,
+): readonly Restart[] {
   const rankOf = ({ vm, hasBegun }: Restart): number => (hasBegun ? 0 : vm.status.state === "running" ? 2 : 1);
   return targets
     .flatMap((target) => findRestart(view, target, lineage) ?? [])
     .toSorted((a, b) => rankOf(a) - rankOf(b));
 }
 
-function findRestart(view: StoreView, target: Target, lineage: Lineage): Restart | undefined {
+function findRestart(view: StoreView, target: DeclaredObject, lineage: Lineage): Restart | undefined {
   const { content } = target.declaration;
   const stored = content.case === "vm" && !content.value.stopped ? view.findVm(target.name, target.project) : undefined;
   if (stored === undefined) return undefined;
@@ -73,7 +77,7 @@ export function findRuns(view: StoreView, plan: Plan, starting: Iterable<string>
   function consider(name: ObjectName, isWanted: (job: ObjectOf<Job>) => boolean): void {
     const job = view.object(jobKind, name.project, name.name);
     if (job === undefined || hasRunFor(job, lineage) || !isWanted(job)) return;
-    const write: Step["write"] = ({ objects }, request, signal) =>
+    const write: StepCall = ({ objects }, request, signal) =>
       objects.act(
         jobKind,
         {

@@ -42,7 +42,7 @@ export async function writeSteps(writing: StepWriting, steps: readonly Step[]): 
     const caller = writing.callerNow();
     const { principal } = caller;
     requireRole(principal, "operator", project);
-    if (typeof step.write === "object") caller.authorize(step.write.kind, step.write.verb, project);
+    if (step.effect.kind === "object") caller.authorize(step.effect.request.kind, step.effect.request.verb, project);
     const name = callerWithFile(describePrincipal(principal), writing.fileOf(step));
     return { principal, caller: name, project, reservedAddresses, stepId: writing.newStepId() };
   }
@@ -64,24 +64,29 @@ export async function writeSteps(writing: StepWriting, steps: readonly Step[]): 
   }
 
   async function writeOne(step: Step): Promise<void> {
-    const { change, write: how } = step;
+    const { change, effect } = step;
     if (refusal !== undefined) return;
     try {
-      if (typeof how === "object")
-        return finish(step, await writers.objects[how.verb](how.kind, complete(step, how).input, signal));
-      await how?.(writers, requestOf(step), signal);
+      if (effect.kind === "object") {
+        const { verb, kind, input } = complete(step, effect.request);
+        return finish(step, await writers.objects[verb](kind, input, signal));
+      }
+      if (effect.kind === "import") throw new BlixardError("INTERNAL", `only a client can import ${change.name}`);
+      await effect.call(writers, requestOf(step), signal);
       finish(step);
     } catch (cause) {
       const error = asRefusal(cause);
       // A VM is still being deleted, or has not restarted yet.
       const isInUse = error.code === "IMAGE_IN_USE" || error.code === "OBJECT_IN_USE";
-      if (!isInUse || change.action !== "delete" || change.reason !== "") refusal ??= { step, error };
+      if (!isInUse || change.action !== "delete" || step.stage.kind === "handover") refusal ??= { step, error };
     }
   }
 
   async function writeTogether(group: readonly Step[]): Promise<void> {
     try {
-      const requests = group.flatMap((step) => (typeof step.write === "object" ? complete(step, step.write) : []));
+      const requests = group.flatMap((step) =>
+        step.effect.kind === "object" ? complete(step, step.effect.request) : [],
+      );
       const objects = await writers.objects.together(requests, signal);
       for (const [index, step] of group.entries()) finish(step, objects[index]);
     } catch (cause) {
@@ -95,7 +100,7 @@ export async function writeSteps(writing: StepWriting, steps: readonly Step[]): 
 
   for (const group of inGroups(steps)) {
     if (refusal !== undefined) break;
-    await (group[1]?.joinsPrevious ? writeTogether(group) : forEachConcurrently(group, CONCURRENT_STEPS, writeOne));
+    await (group.some(joinsPrevious) ? writeTogether(group) : forEachConcurrently(group, CONCURRENT_STEPS, writeOne));
   }
   return refusal;
 }
@@ -110,6 +115,10 @@ export function isDefect({ code }: BlixardError): boolean {
   return code === "INTERNAL" || code === "STORE_CORRUPT";
 }
 
+function joinsPrevious({ stage }: Step): boolean {
+  return stage.kind === "handover" && stage.joinsPrevious;
+}
+
 /** A group is a handover, or VMs in a row of which none needs what another frees. */
 function inGroups(steps: readonly Step[]): readonly (readonly Step[])[] {
   const groups: Step[][] = [];
@@ -118,11 +127,11 @@ function inGroups(steps: readonly Step[]): readonly (readonly Step[])[] {
     const { kind, action } = step.change;
     const first = last?.[0]?.change;
     const isInRow =
-      !step.isHandover &&
+      step.stage.kind !== "handover" &&
       kind === "vm" &&
       first?.kind === "vm" &&
       (first.action === "delete") === (action === "delete");
-    if (isInRow || step.joinsPrevious) last?.push(step);
+    if (isInRow || joinsPrevious(step)) last?.push(step);
     else groups.push([step]);
   }
   return groups;
@@ -130,8 +139,7 @@ function inGroups(steps: readonly Step[]): readonly (readonly Step[])[] {
 
 /** Returns the steps without which the caller cannot provide the missing images and templates. */
 export function findPreparations(steps: readonly Step[]): readonly Step[] {
-  const missing = steps.filter((step) => step.write === undefined);
-  const needed = new Set(missing.flatMap(({ needs = [] }) => needs.map(pathOf)));
+  const needed = new Set(steps.flatMap(({ effect }) => (effect.kind === "import" ? effect.needs.map(pathOf) : [])));
   return steps.filter(
     ({ change }) => change.action !== "delete" && (change.kind === projectKind.name || needed.has(pathOf(change))),
   );
