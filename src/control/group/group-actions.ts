@@ -38,8 +38,13 @@ export function planScale(group: Stored, count: number | undefined, { time, call
     const hint = `Change its limits: \`blixard group update ${metadata.name} --min N --max N\`.`;
     throw invalid("count", `the group scales itself from ${spec.min} to ${spec.max} members`, hint);
   }
-  const assigned = withCount(assignedOf(group), count, time, `${caller} changed the count`);
-  const scaled = { ...group, assigned, spec: scalesItself(spec) ? spec : { ...spec, count } };
+  const assigned = withCount(
+    { ...assignedOf(group), resumedCount: undefined },
+    count,
+    time,
+    `${caller} changed the count`,
+  );
+  const scaled = { ...group, assigned, spec: { ...spec, stopped: undefined, ...(!scalesItself(spec) && { count }) } };
   requireOneWithVolume(scaled);
   return scaled;
 }

@@ -82,3 +82,12 @@ scenario("a group with a request target warns as long as nothing counts its requ
   await scene.pass();
   assert.equal(await readWarnings(), "");
 });
+
+scenario("a stopped group has no members, although it scales itself, and gets its count back", async (scene) => {
+  const web = await startWeb(scene, { count: 3, min: 2, max: 4, requestTarget: 20 });
+  await web.update({ stopped: true });
+  await scene.pass(30_000);
+  assert.deepEqual([web.assigned.count, web.members().length], [0, 0]);
+  await web.update({ stopped: false });
+  await web.untilOnly(1, 3);
+});

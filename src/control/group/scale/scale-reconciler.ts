@@ -119,7 +119,9 @@ export function createScaleReconciler(options: ScaleReconcilerOptions): Reconcil
     async reconcile(pass) {
       if (clock.monotonicMs() < dueMs) return nothingDone;
       dueMs = clock.monotonicMs() + INTERVAL_MS;
-      const groups = [...pass.view().objects(groupKind)].filter(({ spec }) => scalesItself(spec));
+      const groups = [...pass.view().objects(groupKind)].filter(
+        ({ spec }) => scalesItself(spec) && spec.stopped !== true,
+      );
       if (groups.length > 0) observed ??= observe();
       const parts = Map.groupBy(groups, ({ spec }) => spec.requestTarget === 0);
       const all = await Promise.all(Array.from(parts, ([isOnlyCpu, some]) => lookAt(pass, some, isOnlyCpu)));

@@ -23,6 +23,12 @@ export const groupFields = {
     maximum: MAXIMUM_COUNT,
     default: 0,
   }),
+  stopped: flagField({
+    title: "Stopped",
+    summary: "Run no members, and keep the count for later",
+    otherwise: "no",
+    default: undefined,
+  }),
   min: integerField({
     title: "Minimum",
     summary: "Smallest count of a group that scales itself, at least 1",
@@ -116,7 +122,8 @@ export function normalizeGroup(spec: GroupSpec): GroupSpec {
     throw invalid("spec.overlap", "only one member at a time can have the volume", "Leave it out.");
   if (spec.overlap === false && (spec.surge ?? 0) > 0)
     throw invalid("spec.surge", "a surge would let members overlap", "Leave it out, or allow `overlap`.");
-  return max > 0 && min === 0 ? { ...spec, min: 1 } : spec;
+  // Otherwise, a group that was stopped and started would differ from its file.
+  return { ...spec, stopped: spec.stopped || undefined, min: max > 0 && min === 0 ? 1 : min };
 }
 
 export function hasVolume({ vm }: Pick<GroupVersion, "vm">): boolean {

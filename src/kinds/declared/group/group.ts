@@ -25,6 +25,7 @@ export const groupKind: Kind<Group> = defineKind({
   changeable: [
     "template",
     "count",
+    "stopped",
     "min",
     "max",
     "cpuTarget",

@@ -45,11 +45,22 @@ export function planAssigned(
       ? release(group, view, pinVm(kind, group, view), change)
       : amend(group, changed, { ...readGivenVm(spec.vm), labels: labelsOfVms(kind, group) });
   const versioned = followOverlap({ ...group, assigned: amended }, before, view, change);
-  const count = planCount(spec, before?.assigned?.count);
-  const why = `${change.caller} changed the ${scalesItself(spec) ? "limits" : "count"}`;
-  const assigned = before === undefined ? { ...versioned, count } : withCount(versioned, count, change.time, why);
-  requireOneWithVolume({ ...group, assigned });
-  return assigned;
+  const wanted = planCount(spec, before?.assigned?.resumedCount ?? before?.assigned?.count);
+  requireOneWithVolume({ ...group, assigned: { ...versioned, count: wanted } });
+  const [count, resumedCount] = spec.stopped === true ? [0, wanted] : [wanted, undefined];
+  if (before === undefined) return { ...versioned, count, resumedCount };
+  return withCount(
+    { ...versioned, resumedCount },
+    count,
+    change.time,
+    `${change.caller} ${causeOfCount(before, group)}`,
+  );
+}
+
+function causeOfCount(before: Group, { spec }: ObjectOf<Group>): string {
+  if (spec.stopped === true) return "stopped the group";
+  if (before.spec?.stopped === true) return "started the group";
+  return `changed the ${scalesItself(spec) ? "limits" : "count"}`;
 }
 
 /** The version has served before, so it has neither a job nor a canary. Its secrets have gone back first. */
