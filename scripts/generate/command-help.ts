@@ -1,6 +1,6 @@
 /** The help of every command as data, for the reference and the manual page. */
 import { allCommands, firstWords } from "#cli/all-commands.ts";
-import { type Command, type Examples, type OptionDefinition, optionName } from "#cli/command.ts";
+import { type Command, type Examples, type OptionDefinition, optionName, shownOptions } from "#cli/command.ts";
 
 export type Input = readonly [form: string, meaning: string];
 
@@ -30,7 +30,7 @@ export async function describeCommands(): Promise<Help> {
     Object.entries(allCommands).filter(([name]) => name.split(" ")[0] === word),
   );
   const commands = await Promise.all(entries.map(async ([name, load]) => [name, await load()] as const));
-  const options = commands.flatMap(([, command]) => Object.entries(command.options).map(describeOption));
+  const options = commands.flatMap(([, command]) => shownOptions(command).map(describeOption));
   const commonOptions = [...Map.groupBy(options, String).values()]
     .filter(({ length }) => length >= COMMON_FROM_COMMANDS)
     .flatMap((equal) => equal.slice(0, 1));
@@ -38,7 +38,7 @@ export async function describeCommands(): Promise<Help> {
 }
 
 function describeCommand(name: string, command: Command, commonOptions: readonly Input[]): CommandHelp {
-  const { common = [], own = [] } = Object.groupBy(Object.entries(command.options), (option) =>
+  const { common = [], own = [] } = Object.groupBy(shownOptions(command), (option) =>
     commonOptions.map(String).includes(String(describeOption(option))) ? "common" : "own",
   );
   const { summary } = command;

@@ -42,6 +42,8 @@ export interface OptionDefinition<T = unknown> {
   readonly repeatable: boolean;
   /** An empty value is allowed only where users know its meaning from another tool. */
   readonly mayBeEmpty?: boolean;
+  /** It exists only for scripts that were written for another tool. Help and completion leave it out. */
+  readonly isHidden?: boolean;
   readonly values?: readonly string[];
   readonly complete?: CompletionKind;
   /** Converts all given values, in order. None is empty, and only a repeatable option has several. @throws BlixardError USAGE */
@@ -78,6 +80,10 @@ export interface Command<A extends Arguments = Arguments, O extends Options = Op
   readonly readOnly?: boolean;
   /** Exit code 1 is its answer, as for `diff`. So a refusal has 2. */
   readonly answersWithExitCode?: boolean;
+  /** Every failure has exit code 1, as in the tool that it stands in for. */
+  readonly hasOneFailureCode?: boolean;
+  /** All words from its first argument on are arguments, as in `docker exec web ls -l`. */
+  readonly hasOptionsFirst?: boolean;
   /** Ctrl-C or SIGTERM is its normal end. Other commands cannot exit with 0 after a signal. */
   readonly runsUntilSignal?: boolean;
   /** Resolves on success, with an exit code other than 0, or with a program to run. */
@@ -172,6 +178,10 @@ export function anyText(text: string): string {
 /** Converts `onNodeLoss` to `--on-node-loss`. */
 export function optionName(property: string): string {
   return property.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
+}
+
+export function shownOptions({ options }: Command): readonly (readonly [string, OptionDefinition])[] {
+  return Object.entries(options).filter(([, { isHidden }]) => isHidden !== true);
 }
 
 export function converted<T, R>(definition: OptionDefinition<T>, convert: (value: T) => R): OptionDefinition<R> {

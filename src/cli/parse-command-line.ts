@@ -7,7 +7,7 @@
  */
 import { Argument, Command as Parser, CommanderError, Option } from "commander";
 import { suggest } from "#config/suggest.ts";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, unlessThrown } from "#base/errors.ts";
 import { type ArgumentDefinition, type Command, type Examples, type OptionDefinition, optionName } from "./command.ts";
 import { usageError } from "./usage-error.ts";
 
@@ -23,7 +23,13 @@ type ParsedLine = LineToRun | { readonly kind: "help"; readonly text: string };
 export type ArgumentValue = string | readonly string[] | undefined;
 
 /** @throws BlixardError USAGE */
-export function parseCommandLine(name: string, command: Command, argv: readonly string[], columns: number): ParsedLine {
+export function parseCommandLine(
+  name: string,
+  command: Command,
+  words: readonly string[],
+  columns: number,
+): ParsedLine {
+  const argv = command.hasOptionsFirst === true ? withDashes(command, words) : words;
   const parser = createParser(`blixard ${name}`, command, columns);
   const dashes = argv.includes("--") ? argv.indexOf("--") : argv.length;
   const own = argv.slice(0, dashes);
@@ -52,6 +58,19 @@ export function parseCommandLine(name: string, command: Command, argv: readonly 
   });
   checkValues(command, Object.fromEntries(argumentValues));
   return { kind: "run", argumentValues: Object.fromEntries(argumentValues), options: Object.fromEntries(options) };
+}
+
+/** Puts `--` in front of the first argument. */
+function withDashes(command: Command, words: readonly string[]): readonly string[] {
+  // The real parse reports what is wrong with the options.
+  const found = unlessThrown(() =>
+    createParser("", command, 0)
+      .passThroughOptions()
+      .parseOptions([...words]),
+  );
+  if (found === undefined || found.operands.length === 0) return words;
+  const options = words.slice(0, -found.operands.length);
+  return options.at(-1) === "--" ? words : [...options, "--", ...found.operands];
 }
 
 /** Help page of `blixard` or of one noun. */
@@ -93,13 +112,15 @@ function createArgument(property: string, { description, optional, variadic, val
   return new Argument(optional === true ? `[${placeholder}]` : `<${placeholder}>`, description);
 }
 
-function createOption(property: string, { short, placeholder, description, repeatable }: OptionDefinition): Option {
+function createOption(property: string, definition: OptionDefinition): Option {
+  const { short, placeholder, description, repeatable, isHidden = false } = definition;
   const long = `--${optionName(property)}`;
   const flags = short === undefined ? long : `-${short}, ${long}`;
   const option = new Option(
     placeholder === undefined ? flags : `${flags} <${placeholder}>`,
     repeatable ? `${description} (may be repeated)` : description,
   );
+  option.hideHelp(isHidden);
   option.attributeName = () => property;
   // `--no-encryption` is a flag like any other.
   option.negate = false;
@@ -155,7 +176,9 @@ function usageOf(error: CommanderError, name: string, command: Command): Blixard
   const unknown = error.code === "commander.unknownOption" ? /'--?([^'=]+)/.exec(message)?.[1] : undefined;
   const suggestion = unknown === undefined ? undefined : suggest(unknown, Object.keys(command.options).map(optionName));
   const help = `\`blixard ${name} --help\` shows its arguments and options`;
-  const isForGuest = unknown !== undefined && Object.values(command.arguments).some(({ forGuest }) => forGuest);
+  const needsDashes =
+    command.hasOptionsFirst !== true && Object.values(command.arguments).some(({ forGuest }) => forGuest);
+  const isForGuest = unknown !== undefined && needsDashes;
   let hint = isForGuest ? `${help}. Options of a command for the VM come after \`--\`.` : `${help}.`;
   if (suggestion !== undefined) hint = `Did you mean --${suggestion}? ${help}.`;
   return new BlixardError("USAGE", message.replace(/\.$/, ""), { hint });

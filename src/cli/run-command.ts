@@ -93,10 +93,14 @@ async function execute(command: Command, context: CommandContext, line: LineToRu
     const failure = io.interrupted.aborted
       ? new InterruptedError()
       : withProject(asBlixardError(error), options["project"]);
-    const isAmbiguous = command.answersWithExitCode === true && exitCodeOf(failure) === exitCodes.yourFault;
-    const exitCode = isAmbiguous ? exitCodes.usage : exitCodeOf(failure);
-    return { exitCode: await reportFailure(failure, printer.format, io, exitCode), failure };
+    return { exitCode: await reportFailure(failure, printer.format, io, exitCodeFor(command, failure)), failure };
   }
+}
+
+function exitCodeFor({ answersWithExitCode, hasOneFailureCode }: Command, failure: unknown): number {
+  const exitCode = exitCodeOf(failure);
+  if (answersWithExitCode === true && exitCode === exitCodes.yourFault) return exitCodes.usage;
+  return hasOneFailureCode === true && exitCode <= exitCodes.timedOut ? exitCodes.yourFault : exitCode;
 }
 
 /** Adds the node's details to the error of a failed call. */

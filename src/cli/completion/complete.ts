@@ -4,7 +4,7 @@
  */
 import { allCommands, firstWords, verbsAfter } from "../all-commands.ts";
 import { findCommand } from "../command-table.ts";
-import { type Command, type OptionDefinition, optionName } from "../command.ts";
+import { type Command, type OptionDefinition, optionName, shownOptions } from "../command.ts";
 import { moveLeadingOptions } from "../leading-options.ts";
 import type { NameLookup } from "./name-lookup.ts";
 
@@ -37,7 +37,7 @@ async function completeCommand(
     const equals = typed.indexOf("=");
     const option = equals === -1 ? undefined : findOption(command, typed.slice(0, equals));
     if (option === undefined)
-      return matching(typed, [...Object.keys(command.options).map((name) => `--${optionName(name)}`), "--help"]);
+      return matching(typed, [...shownOptions(command).map(([name]) => `--${optionName(name)}`), "--help"]);
     const values = await completeValue(option, typed.slice(equals + 1), given, lookUp);
     return values.map((value) => (value.startsWith(":") ? value : `${typed.slice(0, equals)}=${value}`));
   }
