@@ -5,7 +5,7 @@ import type { ServerPorts } from "#api/ports.ts";
 import { createApplyReconciler } from "#control/apply/run/apply-reconciler.ts";
 import { createApplyRequests } from "#control/apply/run/apply-requests.ts";
 import type { JournalOptions } from "#control/apply/run/journal.ts";
-import type { Judge } from "#control/apply/run/judge-parts.ts";
+import type { Judge } from "#control/apply/run/judge-objects.ts";
 import { createControlLoop } from "#control/loop/control-loop.ts";
 import { APPLIES } from "#store/records/apply-record.ts";
 import type { QuotaGate } from "#store/writes/quota-gate.ts";

@@ -18,7 +18,7 @@ export interface Dependency {
 /** The keys are the paths of declared objects. */
 export type Dependencies = ReadonlyMap<string, readonly Dependency[]>;
 
-const PART_KINDS = ["vm", groupKind.name, jobKind.name];
+const WAITING_KINDS = ["vm", groupKind.name, jobKind.name];
 const NAMED_IN_CIRCLE = 10;
 
 export function planAfter(planning: Planning, attempt: Attempt): Dependencies {
@@ -43,7 +43,7 @@ export function planAfter(planning: Planning, attempt: Attempt): Dependencies {
 function dependenciesOf(planning: Planning, target: DeclaredObject): readonly Dependency[] {
   const { kind, project, name, declaration } = target;
   const after = Object.entries(declaration.after);
-  if (after.length > 0 && !PART_KINDS.includes(kind))
+  if (after.length > 0 && !WAITING_KINDS.includes(kind))
     throw invalid("after", `a ${kind} cannot wait`, "Only VMs, groups and jobs have this key.");
   if (after.length > MAXIMUM_AFTER) throw invalid("after", "it has too many names", `Name at most ${MAXIMUM_AFTER}.`);
   const before = kind === groupKind.name ? planning.planned.object(groupKind, project, name)?.spec.before : undefined;
@@ -58,7 +58,7 @@ function resolve(planning: Planning, target: DeclaredObject, name: string, text:
   const condition = afterConditions.find((each) => each === text);
   if (condition === undefined)
     throw invalid("after", `${describe(text)} is not a condition`, 'Use "started", "ready" or "completed".');
-  const found = PART_KINDS.map((kind) => ({ kind, project: target.project, name })).filter((each) =>
+  const found = WAITING_KINDS.map((kind) => ({ kind, project: target.project, name })).filter((each) =>
     willExist(planning, each),
   );
   if (found.length === 0)

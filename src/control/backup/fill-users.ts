@@ -11,8 +11,8 @@ import { titleOfObject } from "#kinds/object-errors.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import { judgeParts } from "../apply/run/judge-parts.ts";
-import type { Lineage } from "../apply/run/lineage.ts";
+import { judgeObjects } from "../apply/run/judge-objects.ts";
+import type { Authorship } from "../apply/run/authorship.ts";
 import { planScale } from "../group/group-actions.ts";
 import { stepIdOf } from "./backup-environment.ts";
 import { type JobRun, unless } from "./job-run.ts";
@@ -23,7 +23,7 @@ const PATIENCE_MS = 15 * 60_000;
 /** Verdicts also change with the time alone. */
 const INTERVAL_MS = 250;
 const LIMITS = ["min", "max", "cpuTarget", "requestTarget"] as const;
-const NO_APPLY: Lineage = { writerId: "", isOwn: () => false, includes: () => false };
+const NO_APPLY: Authorship = { writerId: "", isOwn: () => false, includes: () => false };
 
 /**
  * Resolves when no guest of it runs, and its volumes are detached. A cancellation does not interrupt a request, so none
@@ -89,7 +89,7 @@ export async function startUser(run: JobRun, user: FillUser): Promise<string | u
   if (user.wasStopped) return undefined;
   const part = { kind: user.kind, name: user.name, project: job.project };
   const judge = (view: StoreView) =>
-    judgeParts({ view, nowMs: clock.now(), lineage: NO_APPLY, versions: new Map() }).verdictOf(part);
+    judgeObjects({ view, nowMs: clock.now(), authorship: NO_APPLY, versions: new Map() }).verdictOf(part);
   const verdict = await poll(run, term.signal, PATIENCE_MS, judge, ({ kind }) => kind !== "pending");
   return verdict.kind === "good" ? undefined : verdict.message;
 }

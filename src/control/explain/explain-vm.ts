@@ -11,7 +11,7 @@ import { planRestart } from "#model/vm/restart-policy.ts";
 import { exitsOf } from "#model/vm/vm-history.ts";
 import { endOfLifetime } from "#store/cache/measured-periods.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import { reasonOfReturn } from "../apply/run/lineage.ts";
+import { reasonOfRollback } from "../apply/run/authorship.ts";
 import { nodeEntries } from "./node-events.ts";
 import { actorOf, type Explanation, fromHistory, inOrder, SAME_MOMENT_MS, type TimelineEntry } from "./timeline.ts";
 import { describeVmDisk, effectiveSpecOf, isLeaving, volumesOf } from "#disks/rules/vm-volumes.ts";
@@ -44,7 +44,7 @@ export function explainVm(view: VmHistoryView, vm: Vm): Explanation {
 
   function operationEntry(operation: VmOperation): TimelineEntry {
     const { kind, timeMs, caller, trace } = operation;
-    const reason = kind === "update" ? reasonOfReturn(view, operation) : undefined;
+    const reason = kind === "update" ? reasonOfRollback(view, operation) : undefined;
     if (reason !== undefined)
       return { timeMs, kind, actor: "leader", message: returnText(intent.name), reasons: [reason], trace };
     const message = `${operationVerbs[kind]} ${intent.name}${kind === "adopt" ? " from the trash" : ""}`;

@@ -37,7 +37,7 @@ import {
 import type { EvidencePorts } from "../judge/gather-evidence.ts";
 import { planGroup, type Round } from "./plan-group.ts";
 import { takeRound } from "./take-round.ts";
-import { isOfRunningApply } from "../apply/run/lineage.ts";
+import { isOfRunningApply } from "../apply/run/authorship.ts";
 
 export interface GroupReconcilerOptions extends EvidencePorts {
   readonly ownerWrites: OwnerWrites;
@@ -205,8 +205,8 @@ function inTrace<T>(tracing: Tracing, { group, members, stateMs }: GroupWatch, n
   const { versions, goodVersion } = assignedOf(group);
   const [newest] = versions;
   const isHealing = members.some(({ phase }) => phase === "lost");
-  const isGoingBack = !isHealing && stateMs < TRACED_RETURN_MS && newest?.number !== goodVersion;
-  if (isInProgress(newest) || isGoingBack) return tracing.run(traceContextFromMessage(newest?.release?.trace), send);
+  const isRollback = !isHealing && stateMs < TRACED_RETURN_MS && newest?.number !== goodVersion;
+  if (isInProgress(newest) || isRollback) return tracing.run(traceContextFromMessage(newest?.release?.trace), send);
   const { time, trace } = group.metadata.updated ?? {};
   const request = isWithinLast(TRACED_REQUEST_MS, timeFromMessage(time), nowMs)
     ? traceContextFromMessage(trace)

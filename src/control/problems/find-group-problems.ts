@@ -45,8 +45,8 @@ function findFailedRelease(group: ObjectOf<Group>): Finding | undefined {
   const { number, before, release } = version;
   const { name } = group.metadata;
   const good = goodOf(group)?.number;
-  const isGoingBack = group.status?.members.some((member) => member.version === number) === true;
-  const response = `The group ${isGoingBack ? "goes back to" : "keeps"} version ${good}`;
+  const isRollback = group.status?.members.some((member) => member.version === number) === true;
+  const response = `The group ${isRollback ? "goes back to" : "keeps"} version ${good}`;
   return {
     ...about(groupKind, group, "release_failed"),
     attempt: number,

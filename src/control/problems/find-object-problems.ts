@@ -21,7 +21,7 @@ import { withStatus } from "#kinds/plan-object.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import { countText, someNames } from "#view/counts.ts";
 import { minuteText, timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
-import { isOfRunningApply } from "../apply/run/lineage.ts";
+import { isOfRunningApply } from "../apply/run/authorship.ts";
 import { dueTimesOf } from "../backup/due-times.ts";
 import { isUnplaced } from "./absence.ts";
 import { findGroupProblems } from "./find-group-problems.ts";

@@ -13,7 +13,7 @@ import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { countText } from "#view/counts.ts";
 import { objectPath } from "#view/paths.ts";
-import { isOfRunningApply } from "../apply/run/lineage.ts";
+import { isOfRunningApply } from "../apply/run/authorship.ts";
 import { judgeAbsence } from "./absence.ts";
 import { nodesOfMembers } from "./find-group-problems.ts";
 import { identityOfVm } from "./find-vm-problems.ts";

@@ -16,7 +16,7 @@ import { createEvidenceKeeper } from "#api/handlers/trace/keep-evidence.ts";
 import { applyPortsOf } from "#api/handlers/apply-handler.ts";
 import { createApplyReconciler } from "#control/apply/run/apply-reconciler.ts";
 import { createApplyRequests } from "#control/apply/run/apply-requests.ts";
-import { judgeParts } from "#control/apply/run/judge-parts.ts";
+import { judgeObjects } from "#control/apply/run/judge-objects.ts";
 import { createGroupReconciler } from "#control/group/group-reconciler.ts";
 import { createScaleReconciler } from "#control/group/scale/scale-reconciler.ts";
 import { createOwnerWrites } from "#control/owner/owner-writes.ts";
@@ -154,7 +154,7 @@ export async function startServer(
   const problems = createProblemList(environment, nodeStore);
   const notifiers = startNotifiers(environment, { ...options, ...nodeStore, peers: link.peers }, duties);
   const checks = { [backupTargetKind.name]: backups.checkTarget, [notifierKind.name]: notifiers.check };
-  const applies = createApplyReconciler({ ...environment, store, cache, expiry, checks, judge: judgeParts });
+  const applies = createApplyReconciler({ ...environment, store, cache, expiry, checks, judge: judgeObjects });
   const ofObjects = [
     groups,
     scaling,
@@ -312,7 +312,7 @@ function createServices(
       ...writing,
       repository: createTrashRepository({ store, cache, clock, writeVm, withinQuota }),
     }),
-    applies: createApplyRequests({ ...writing, store, withinQuota, newId, judge: judgeParts }),
+    applies: createApplyRequests({ ...writing, store, withinQuota, newId, judge: judgeObjects }),
     traceRules: createTraceRules({
       ...writing,
       repository: createTraceRuleRepository(store),

@@ -12,7 +12,7 @@ import type { Expiry } from "../../loop/expiry.ts";
 import { joinOutcomes, nothingDone, outcomeOf, type PassOutcome, type Reconciler } from "../../loop/reconciler.ts";
 import { createEraser, kindsWithSecrets } from "./erase-deleted.ts";
 import { type ApplyPorts, type JournalOptions, openJournal } from "./journal.ts";
-import type { Judge } from "./judge-parts.ts";
+import type { Judge } from "./judge-objects.ts";
 import { findDueApplies, planForgetting } from "./plan-history.ts";
 import { runApply } from "./run-apply.ts";
 import { isDefect, mayPass } from "./write-steps.ts";

@@ -40,9 +40,9 @@ import { type ApplyInput, type Plan, planApply, problemOf } from "../plan-apply.
 import { findImported, stepBack } from "../plan-images.ts";
 import { reserveAddresses } from "../reserve-addresses.ts";
 import { type Caller, isImport, type Step, type Writers } from "../steps.ts";
-import { byObject, chooseWayBack, headerOfReturn } from "./earlier.ts";
-import { type Judge, plannedVersionsOf } from "./judge-parts.ts";
-import { firstIdOf, lineageOf, turnedBack } from "./lineage.ts";
+import { byObject, planRollback, headerOfRollback } from "./earlier.ts";
+import { type Judge, plannedVersionsOf } from "./judge-objects.ts";
+import { firstIdOf, authorshipOf, turnedBack } from "./authorship.ts";
 import {
   chooseUndone,
   findPredecessors,
@@ -97,11 +97,16 @@ export function createApplyRequests(options: ApplyRequestOptions) {
   }
 
   function hasWork(plan: Plan, record: StoredApply): boolean {
-    const judged = { view: view(), lineage: lineageOf(record), nowMs: clock.now(), versions: plannedVersionsOf(plan) };
+    const judged = {
+      view: view(),
+      authorship: authorshipOf(record),
+      nowMs: clock.now(),
+      versions: plannedVersionsOf(plan),
+    };
     const facts = { ...judged, judge: judge(judged), plan, steps: plan.steps, restartsVms: record.header.restart };
     return (
       plan.steps.length + plan.prunedVmIds.length + findImported(view(), plan.targets).length > 0 ||
-      planNext({ ...facts, isGoingBack: false, stalledMs: 0 }).kind !== "prune"
+      planNext({ ...facts, isRollback: false, stalledMs: 0 }).kind !== "converged"
     );
   }
 
@@ -138,7 +143,7 @@ export function createApplyRequests(options: ApplyRequestOptions) {
     };
     const predecessors = findPredecessors(view(), record);
     const isFollowing = predecessors.some((other) => isRunning(other.apply));
-    // The same apply is on probation. It keeps the pruned images for its way back, and deletes them afterwards.
+    // The same apply is on probation. It keeps the pruned images for its rollback, and deletes them afterwards.
     const isRepeated = predecessors.some(({ digest }) => digest === record.digest);
     const left = isRepeated ? { ...plan, steps: plan.steps.filter(({ change }) => !isImage(change)) } : plan;
     if (isFollowing || hasWork(left, record))
@@ -170,9 +175,9 @@ export function createApplyRequests(options: ApplyRequestOptions) {
     if (repeated !== undefined && !request.dryRun) return answer(undefined, repeated.value.apply.id, signal);
     const undone = chooseUndone(view(), principal, request.project, request.id);
     const earlier = byObject(await parts.readItems(firstIdOf(undone), "earlier", { signal }));
-    const { items, notes } = chooseWayBack(view(), [...earlier.values()], lineageOf(undone));
+    const { items, notes } = planRollback(view(), [...earlier.values()], authorshipOf(undone));
     const isInProgress = isRunning(undone.apply);
-    const header = headerOfReturn(isInProgress ? undone.header : { ...request, name: undone.header.name });
+    const header = headerOfRollback(isInProgress ? undone.header : { ...request, name: undone.header.name });
     const lost = isInProgress ? [] : findLost(view(), items).map((item) => titleOfObject(item.earlier.object));
     if (lost.length > 0) {
       const message = `apply ${undone.apply.id} has deleted ${listFirst(lost, NAMED_OBJECTS)} with data`;
@@ -236,7 +241,7 @@ async function writeNow(
   writers: Writers,
   signal: AbortSignal,
 ): Promise<Plan> {
-  const refusal = await writeSteps(
+  const { written, refusal } = await writeSteps(
     {
       writers,
       signal,
@@ -247,9 +252,11 @@ async function writeNow(
     },
     steps,
   );
-  return refusal === undefined
-    ? plan
-    : { ...plan, problems: [problemOf(refusal.error, refusal.step?.change.declaration)] };
+  const marked = plan.steps.map((step) =>
+    written.has(step) ? { ...step, change: { ...step.change, done: true } } : step,
+  );
+  const problems = refusal === undefined ? plan.problems : [problemOf(refusal.error, refusal.step?.change.declaration)];
+  return { ...plan, steps: marked, problems };
 }
 
 interface Cause {
@@ -346,7 +353,7 @@ function supersedeFailures(
   });
 }
 
-/** The way back has the rights of the user who asks for it. */
+/** The rollback has the rights of the user who asks for it. */
 function turnBack(
   { store, cache, clock }: ApplyRequestOptions,
   id: string,

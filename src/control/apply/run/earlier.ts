@@ -1,5 +1,5 @@
 /**
- * Going back is an apply too: it declares what each object was before its first change. So it has the same planner, with
+ * A rollback is an apply too: it declares what each object was before its first change. So it has the same planner, with
  * its handovers, rights and quotas. This file makes these declarations, and decides what does not go back. Pure.
  */
 import { create, isMessage, type MessageInitShape } from "@bufbuild/protobuf";
@@ -40,7 +40,7 @@ import type { VmIntent } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { declareObject } from "../plan-objects.ts";
-import type { Lineage } from "./lineage.ts";
+import type { Authorship } from "./authorship.ts";
 import { listFirst } from "#model/names.ts";
 
 export type EarlierItem = ApplyItemRecord & { readonly earlier: EarlierRecord & { readonly object: ObjectName } };
@@ -176,14 +176,14 @@ export function imagesOfEarlier({ declaration, earlier }: EarlierItem): readonly
   return [...images, ...archives].map(({ name, digest }) => versionKey(name, digest));
 }
 
-export interface WayBack {
+export interface Rollback {
   readonly items: readonly EarlierItem[];
   /** These sentences name what stays. */
   readonly notes: readonly string[];
 }
 
 /** Leaves out data, and what others have changed since. */
-export function chooseWayBack(view: StoreView, all: readonly EarlierItem[], lineage: Lineage): WayBack {
+export function planRollback(view: StoreView, all: readonly EarlierItem[], authorship: Authorship): Rollback {
   const notes: string[] = [];
   const kept: string[] = [];
   const items = all.flatMap((item) => {
@@ -191,7 +191,7 @@ export function chooseWayBack(view: StoreView, all: readonly EarlierItem[], line
     if (object.kind === "image") {
       const image = view.images.get(qualifiedName(object))?.value;
       if (image === undefined || image.digest === item.earlier.version?.imageDigest) return [];
-      if (lineage.includes(image)) return [item];
+      if (authorship.includes(image)) return [item];
       notes.push(`${titleOfObject(object)} stays as it is, because it has got another version since.`);
       return [];
     }
@@ -199,23 +199,23 @@ export function chooseWayBack(view: StoreView, all: readonly EarlierItem[], line
     const isNew = item.declaration === undefined;
     // What somebody else has deleted stays deleted.
     if (found === undefined) return !isNew && isDeleted ? [item] : [];
-    const other = whoHasChanged(found, item, lineage);
+    const other = whoHasChanged(found, item, authorship);
     if (other !== undefined)
       notes.push(`${titleOfObject(object)} stays as it is, because ${other} has changed it since.`);
     const stays = isNew ? KEPT_KINDS.has(object.kind) || hasRunOnce(found) : object.kind === volumeKind.name;
     if (stays && other === undefined) kept.push(titleOfObject(object));
-    return other === undefined && !stays ? [withCountKept(item, found, lineage)] : [];
+    return other === undefined && !stays ? [withCountKept(item, found, authorship)] : [];
   });
   const ofKept = `These keep their changes, because data is never rolled back: ${listFirst(kept, NAMED_OBJECTS)}.`;
   return { items, notes: kept.length === 0 ? notes : [ofKept, ...notes] };
 }
 
 /** Somebody may have scaled the group since. A declaration without a count keeps the present one. */
-function withCountKept(item: EarlierItem, found: Stored, lineage: Lineage): EarlierItem {
+function withCountKept(item: EarlierItem, found: Stored, authorship: Authorship): EarlierItem {
   const { declaration } = item;
   if (declaration?.content.case !== "object" || !("object" in found) || !isMessage(found.object, GroupSchema))
     return item;
-  if (lineage.includes(found.object.metadata.updated)) return item;
+  if (authorship.includes(found.object.metadata.updated)) return item;
   const { count: _count, ...spec } = declaration.content.value.spec ?? {};
   const content = { case: "object", value: { ...declaration.content.value, spec } } as const;
   return { ...item, declaration: { ...declaration, content } };
@@ -228,28 +228,28 @@ function hasRunOnce(found: Stored): boolean {
 }
 
 /** Scaling a group, running a job and restarting a VM do not count. */
-function whoHasChanged(found: Stored, { earlier }: EarlierItem, lineage: Lineage): string | undefined {
+function whoHasChanged(found: Stored, { earlier }: EarlierItem, authorship: Authorship): string | undefined {
   if ("intent" in found) {
     const { operations } = found.intent;
     const change = operations.find(({ kind }) => kind === "update" || kind === "create");
-    const own = operations.findIndex((each) => lineage.includes(each));
+    const own = operations.findIndex((each) => authorship.includes(each));
     // An update replaces the update before it in the list, also that of the apply.
     const isUpdated = own === -1 && (found.intent.updateCount ?? 0) !== earlier.updateCount;
     const isLater =
-      change !== undefined && !lineage.includes(change) && (isUpdated || operations.indexOf(change) < own);
+      change !== undefined && !authorship.includes(change) && (isUpdated || operations.indexOf(change) < own);
     const isOther = found.intent.id !== earlier.object.id && own === -1;
     return isLater || isOther ? (change?.caller ?? "") : undefined;
   }
   const { metadata } = found.object;
-  if (metadata.id !== earlier.object.id && !lineage.includes(metadata.created)) return metadata.created?.caller;
+  if (metadata.id !== earlier.object.id && !authorship.includes(metadata.created)) return metadata.created?.caller;
   // A run is the last change of its job too, but it has no generation of its own.
   const ownGenerations = isMessage(found.object, JobSchema) ? 1 : 0;
-  if (metadata.generation <= earlier.generation + ownGenerations || lineage.includes(metadata.updated))
+  if (metadata.generation <= earlier.generation + ownGenerations || authorship.includes(metadata.updated))
     return undefined;
   if (!isMessage(found.object, GroupSchema)) return metadata.updated?.caller;
   const { versions } = assignedOf(found.object);
   // The apply may have added no version, as when it has changed only the count.
-  const known = versions.find(({ created }) => lineage.includes(created)) ?? earlier.version;
+  const known = versions.find(({ created }) => authorship.includes(created)) ?? earlier.version;
   const later = versions.filter(({ number, release }) => number > (known?.number ?? 0) && !hasFailed(release));
   return later.find(({ cause }) => cause === "update")?.created?.caller;
 }
@@ -258,7 +258,7 @@ function hasFailed(release: Release | undefined): boolean {
   return release?.state === ReleaseState.FAILED || release?.state === ReleaseState.CANCELLED;
 }
 
-export function headerOfReturn({
+export function headerOfRollback({
   name,
   replaceRootDisk,
   deleteDisks,
@@ -267,7 +267,7 @@ export function headerOfReturn({
 }
 
 /** Returns the part of a planner's input that leads back. `order` has the object of each position in its problems. */
-export function declareReturn(view: StoreView, items: readonly EarlierItem[], { deleteDisks }: ApplyHeader) {
+export function declareRollback(view: StoreView, items: readonly EarlierItem[], { deleteDisks }: ApplyHeader) {
   const wanted = items.map((item) => withDisksKept(view, item, deleteDisks));
   const declared = wanted.flatMap(({ declaration, earlier }) => (declaration ? { declaration, earlier } : []));
   const removed = wanted.filter(({ declaration }) => declaration === undefined).map(({ earlier }) => earlier.object);

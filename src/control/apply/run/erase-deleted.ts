@@ -14,7 +14,7 @@ import type { StoredApply } from "#store/records/apply-record.ts";
 import type { Versioned } from "#store/records/record-codec.ts";
 import { createApplyParts, replacePart } from "#store/repositories/apply-repository.ts";
 import { byObject, type EarlierItem, isEarlier } from "./earlier.ts";
-import { firstIdOf } from "./lineage.ts";
+import { firstIdOf } from "./authorship.ts";
 import { rewrite } from "./plan-admission.ts";
 
 type Holder = EarlierItem["earlier"]["object"];

@@ -9,9 +9,9 @@ import { groupKind } from "#kinds/declared/group/group.ts";
 import { versionOf } from "#kinds/declared/group/versions.ts";
 import type { EvidenceQuery } from "#model/log/log-query.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import type { Run } from "./converge.ts";
+import type { ApplyContext } from "./context.ts";
 
-/** The way back waits for the search. */
+/** The rollback waits for the search. */
 const SEARCH_LIMIT_MS = 3_000;
 
 /** Returns the group and the release in which an apply has failed, if that is where it did. */
@@ -28,8 +28,11 @@ export function evidenceQueryOf(view: StoreView, project: string, failure: Apply
   return logSource === "" ? undefined : { logSource, logVersion, failedTraceId };
 }
 
-export async function readFailureEvidence(run: Run, failure: ApplyFailure): Promise<ProblemEvidence | undefined> {
-  const { journal, ports, view, clock, signal } = run;
+export async function readFailureEvidence(
+  context: ApplyContext,
+  failure: ApplyFailure,
+): Promise<ProblemEvidence | undefined> {
+  const { journal, ports, view, clock, signal } = context;
   const project = failure.project || journal.record().project;
   const query = evidenceQueryOf(view(), project, failure);
   if (query === undefined) return undefined;

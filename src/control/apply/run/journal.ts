@@ -41,8 +41,8 @@ import { createObjectAdmission, type ObjectAdmissionOptions } from "../../object
 import { createVmAdmission } from "../../vm/vm-admission.ts";
 import type { Caller, Step, Writers } from "../steps.ts";
 import { byObject, captureEarlier, type EarlierItem, imagesOfEarlier, isEarlier } from "./earlier.ts";
-import { firstIdOf, lineageOf, turnedBack } from "./lineage.ts";
-import { type Refusal, writeSteps } from "./write-steps.ts";
+import { firstIdOf, authorshipOf, turnedBack } from "./authorship.ts";
+import { type WriteResult, writeSteps } from "./write-steps.ts";
 
 /** The API provides these, because its own methods do the same. */
 export interface ApplyPorts extends Pick<Writers, "deleteImage"> {
@@ -124,12 +124,12 @@ export async function openJournal(
     return { principal, authorize: (...request) => ports.authorize(principal, ...request) };
   }
 
-  function send(steps: readonly Step[], reservedAddresses: ReadonlySet<string>): Promise<Refusal | undefined> {
+  function send(steps: readonly Step[], reservedAddresses: ReadonlySet<string>): Promise<WriteResult> {
     const record = seen.value;
-    const isGoingBack = record.apply.firstChangeBack !== undefined;
-    const { writerId } = lineageOf(record);
+    const isRollback = record.apply.firstChangeBack !== undefined;
+    const { writerId } = authorshipOf(record);
     const fileOf = ({ change }: Step): string =>
-      (!isGoingBack && declared[change.declaration ?? -1]?.declaration?.file) || record.header.name;
+      (!isRollback && declared[change.declaration ?? -1]?.declaration?.file) || record.header.name;
     const newStepId = (): string => stepIdOfApply(writerId, newId());
     return writeSteps({ writers, callerNow, fileOf, newStepId, reservedAddresses, signal }, steps);
   }
@@ -156,12 +156,11 @@ export async function openJournal(
       await send(steps, new Set());
       await save(seen.value);
     },
-    /** Marks the changes that it has made as `done`. */
-    async write(steps: readonly Step[], reservedAddresses: ReadonlySet<string>): Promise<Refusal | undefined> {
+    async write(steps: readonly Step[], reservedAddresses: ReadonlySet<string>): Promise<WriteResult> {
       if (seen.value.apply.firstChangeBack === undefined) await keepEarlier(steps);
-      const refusal = await send(steps, reservedAddresses);
-      await log(steps.map(({ change }) => change).filter(({ done }) => done));
-      return refusal;
+      const result = await send(steps, reservedAddresses);
+      await log(steps.filter((step) => result.written.has(step)).map(({ change }) => ({ ...change, done: true })));
+      return result;
     },
   };
 }

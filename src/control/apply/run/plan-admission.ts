@@ -15,7 +15,7 @@ import { appliesIn, hasRoleIn, historyLimits, isVisible } from "./plan-history.t
 
 /** Each project may have this many applies that have not ended, with declarations of this size. */
 export const activeLimits = { applies: 100, bytes: 64 * 2 ** 20 };
-const MAXIMUM_LINEAGE = 20;
+const MAXIMUM_CHAIN_LENGTH = 20;
 
 function othersOf(view: StoreView, { apply }: StoredApply): readonly StoredApply[] {
   const others = appliesIn(view, (project) => apply.projects.includes(project));
@@ -52,7 +52,7 @@ export function requireRoom(view: StoreView, record: StoredApply): void {
 
 /**
  * The new apply continues the one that it replaces. So if it fails, everything returns to what has last worked, and not
- * to the half that the other one has left.
+ * to the mix of old and new settings that the other one has left.
  * @throws BlixardError APPLY_IN_PROGRESS
  */
 export function planTakeover(view: StoreView, record: StoredApply, principal: Principal): Transaction {
@@ -83,9 +83,9 @@ export function planTakeover(view: StoreView, record: StoredApply, principal: Pr
 function continuing(record: StoredApply, earlier: StoredApply): StoredApply {
   const { earlierCount, keptImages, projectIds } = earlier;
   const all = [...earlier.lineage, record.apply.id];
-  const lineage = all.length > MAXIMUM_LINEAGE ? all.toSpliced(1, 1) : all;
+  const chain = all.length > MAXIMUM_CHAIN_LENGTH ? all.toSpliced(1, 1) : all;
   const projects = [...new Set([...earlier.apply.projects, ...record.apply.projects])].toSorted();
-  return { ...withApply(record, { projects }), lineage, earlierCount, keptImages, projectIds };
+  return { ...withApply(record, { projects }), lineage: chain, earlierCount, keptImages, projectIds };
 }
 
 /** Changes a record that the leader may be working on. */

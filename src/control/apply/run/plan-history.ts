@@ -12,7 +12,7 @@ import { deleteList, putApply } from "#store/repositories/apply-repository.ts";
 import { deleteKey, unchanged } from "#store/writes/transaction-parts.ts";
 import { timeFromMessage } from "#wire/common-codec.ts";
 import type { Expiry } from "../../loop/expiry.ts";
-import { firstIdOf } from "./lineage.ts";
+import { firstIdOf } from "./authorship.ts";
 
 /** Each project keeps this many. Earlier settings include old values of secrets, so they go sooner. */
 export const historyLimits = { applies: 50, undoable: 3, undoableMs: 7 * 24 * 3_600_000 } as const;

@@ -1,11 +1,11 @@
 /**
  * Decides what an apply does next. Pure.
  *
- *   write what may be written ─► wait until all parts are good ─► wait for second copies ─► prune ─► done
+ *   write what may be written ─► wait until all objects are good ─► wait for second copies ─► converged
  *      ▲    │                        │
- *      └────┴─ `after` holds now     └─► a part that it has started is bad ─► fail
+ *      └────┴─ `after` holds now     └─► an object that it has started is bad ─► fail
  *
- * A part that was broken before cannot take the apply back, or no fix could be released while something else is down. But
+ * An object that was broken before cannot take the apply back, or no fix could be released while something else is down. But
  * the apply does not succeed, and prunes nothing.
  */
 import { ApplyState } from "#gen/api/blixard/v1/apply_pb.ts";
@@ -18,26 +18,26 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { findMissingCopies } from "../missing-copies.ts";
 import type { Plan } from "../plan-apply.ts";
 import type { Step } from "../steps.ts";
-import type { PartJudge, PartVerdict } from "./judge-parts.ts";
-import type { Lineage } from "./lineage.ts";
+import type { ObjectJudge, ObjectVerdict } from "./judge-objects.ts";
+import type { Authorship } from "./authorship.ts";
 import { findRestarts, findRuns, type Restart } from "./plan-starts.ts";
 import type { ErrorCode } from "#base/errors.ts";
 
 export interface Facts {
   readonly view: StoreView;
-  readonly judge: PartJudge;
-  readonly lineage: Lineage;
+  readonly judge: ObjectJudge;
+  readonly authorship: Authorship;
   readonly plan: Plan;
   /** These steps of the plan are not written yet. */
   readonly steps: readonly Step[];
   readonly restartsVms: boolean;
-  /** Nothing can take it back any more, so a bad part is only reported. */
-  readonly isGoingBack: boolean;
+  /** Nothing can take it back any more, so a bad object is only reported. */
+  readonly isRollback: boolean;
   /** For this long, it has written nothing, and waited only for things without a deadline. */
   readonly stalledMs: number;
 }
 
-export interface Failure extends Pick<PartVerdict, "message" | "log"> {
+export interface Failure extends Pick<ObjectVerdict, "message" | "log"> {
   readonly project?: string;
   readonly code?: string | undefined;
   readonly hint?: string | undefined;
@@ -46,40 +46,40 @@ export interface Failure extends Pick<PartVerdict, "message" | "log"> {
 export type Next =
   | { readonly kind: "write"; readonly steps: readonly Step[] }
   | { readonly kind: "wait"; readonly state: ApplyState; readonly progress: string; readonly isTimed: boolean }
-  | { readonly kind: "fail"; readonly failure: Failure; readonly goesBack: boolean }
-  /** On the way back, `problems` names the parts that do not work with their earlier settings either. */
-  | { readonly kind: "prune"; readonly problems: readonly Judgement[] };
+  | { readonly kind: "fail"; readonly failure: Failure; readonly rollsBack: boolean }
+  /** In a rollback, `problems` names the objects that do not work with their earlier settings either. */
+  | { readonly kind: "converged"; readonly problems: readonly Judgement[] };
 
 /** A VM has less time to boot, even without KVM. */
 export const STALL_LIMIT_MS = 15 * 60_000;
 
 const codes: Readonly<Record<string, ErrorCode>> = { vm: "VM_FAILED", group: "RELEASE_FAILED", job: "JOB_FAILED" };
 
-interface Judgement extends PartVerdict {
-  readonly part: ObjectName;
+interface Judgement extends ObjectVerdict {
+  readonly object: ObjectName;
 }
 
 export function planNext(facts: Facts): Next {
-  const { view, judge, lineage, plan, isGoingBack } = facts;
+  const { view, judge, authorship, plan, isRollback } = facts;
   const steps = facts.steps.filter(({ stage }) => stage.kind !== "prune");
   const unwritten = new Set(steps.map(({ change }) => pathOf(change)));
   const vms = facts.restartsVms ? plan.targets.filter((each) => !unwritten.has(pathOf(each))) : [];
-  const restarts = findRestarts(view, vms, lineage);
+  const restarts = findRestarts(view, vms, authorship);
   const starting = new Set([
     ...steps.filter(({ startsGuests }) => startsGuests).map(({ change }) => pathOf(change)),
     ...restarts.map(({ vm }) => pathOfVm(vm)),
   ]);
-  const runs = findRuns(view, plan, starting, lineage);
+  const runs = findRuns(view, plan, starting, authorship);
   for (const { job } of runs) starting.add(pathOf(job));
   const owed = unwritten.union(starting);
-  const judgeAll = (parts: readonly ObjectName[]): readonly Judgement[] =>
-    parts.filter((part) => !owed.has(pathOf(part))).map((part) => ({ ...judge.verdictOf(part), part }));
-  const { services = [], others = [] } = Object.groupBy(partsOf(plan), ({ kind }) =>
+  const judgeAll = (objects: readonly ObjectName[]): readonly Judgement[] =>
+    objects.filter((object) => !owed.has(pathOf(object))).map((object) => ({ ...judge.verdictOf(object), object }));
+  const { services = [], others = [] } = Object.groupBy(judgedObjectsOf(plan), ({ kind }) =>
     kind === serviceKind.name ? "services" : "others",
   );
   const verdicts = [...judgeAll(others)];
-  const fatal = isGoingBack ? undefined : verdicts.find(({ kind, isOwn }) => kind === "bad" && isOwn);
-  if (fatal !== undefined) return { kind: "fail", failure: failureOf(fatal), goesBack: true };
+  const fatal = isRollback ? undefined : verdicts.find(({ kind, isOwn }) => kind === "bad" && isOwn);
+  if (fatal !== undefined) return { kind: "fail", failure: failureOf(fatal), rollsBack: true };
 
   const gate = createGate(facts, owed);
   const isHeld = (path: string): boolean => starting.has(path) && gate.whyClosed(path) !== undefined;
@@ -98,8 +98,8 @@ export function planNext(facts: Facts): Next {
   if (starts.length > 0) return { kind: "write", steps: starts };
 
   const bad = verdicts.filter(({ kind }) => kind === "bad");
-  const blocker = bad.find(({ part }) => gate.isAwaited(pathOf(part), starting));
-  if (blocker !== undefined) return { kind: "fail", failure: failureOf(blocker), goesBack: true };
+  const blocker = bad.find(({ object }) => gate.isAwaited(pathOf(object), starting));
+  if (blocker !== undefined) return { kind: "fail", failure: failureOf(blocker), rollsBack: true };
   if (owed.size === 0 && !verdicts.some(({ kind, isTimed }) => kind === "pending" && isTimed))
     verdicts.unshift(...judgeAll(services));
   const pending = verdicts.filter(({ kind }) => kind === "pending");
@@ -120,36 +120,36 @@ export function planNext(facts: Facts): Next {
       reasons,
       pending,
       isTimed,
-      goesBack: owed.size > 0 || pending.some(({ isOwn }) => isOwn),
+      rollsBack: owed.size > 0 || pending.some(({ isOwn }) => isOwn),
     });
   }
   const [broken] = bad;
-  if (broken !== undefined && !isGoingBack) return { kind: "fail", failure: failureOf(broken), goesBack: false };
+  if (broken !== undefined && !isRollback) return { kind: "fail", failure: failureOf(broken), rollsBack: false };
   return planEnd(facts, bad);
 }
 
 /** These are the declared objects, and the jobs of their projects that they wait for. */
-function partsOf({ targets, dependencies }: Plan): readonly ObjectName[] {
+function judgedObjectsOf({ targets, dependencies }: Plan): readonly ObjectName[] {
   const awaited = dependencies.values().flatMap((own) => own.map(({ on }) => on));
-  const parts = [...targets, ...awaited.filter(({ kind }) => kind === "job")];
-  return [...new Map(parts.map((part) => [pathOf(part), part])).values()];
+  const objects = [...targets, ...awaited.filter(({ kind }) => kind === "job")];
+  return [...new Map(objects.map((object) => [pathOf(object), object])).values()];
 }
 
 function pathOfVm({ intent: { project, name } }: Vm): string {
   return pathOf({ kind: "vm", project, name });
 }
 
-export function failureOf({ part, message, log, hint }: Judgement): Failure {
+export function failureOf({ object, message, log, hint }: Judgement): Failure {
   return {
-    message: `${titleOfObject(part)}: ${message}`,
-    project: part.project,
-    code: codes[part.kind],
+    message: `${titleOfObject(object)}: ${message}`,
+    project: object.project,
+    code: codes[object.kind],
     hint,
     ...(log && { log }),
   };
 }
 
-/** @param owed the paths of the parts for which the apply still has to do something */
+/** @param owed the paths of the objects for which the apply still has to do something */
 function createGate({ judge, plan }: Facts, owed: ReadonlySet<string>) {
   const known = new Map<string, string | undefined>();
   function whyClosed(path: string): string | undefined {
@@ -195,7 +195,7 @@ function planRestart(
   if (next === undefined) return {};
   const { name } = next.vm.intent;
   if (next.hasBegun) return next.step === undefined ? { reason: `VM ${name} stops` } : { step: next.step };
-  if (verdicts.some(({ part, kind }) => part.kind === "vm" && kind === "pending")) return {};
+  if (verdicts.some(({ object, kind }) => object.kind === "vm" && kind === "pending")) return {};
   // A VM that is about to be deleted replaces none. It may be the very one for which the apply goes back.
   const ending = [...all.map(({ vm }) => vm), ...plan.leavingMembers].map(({ intent }) => intent.id);
   const outdated = new Set([...ending, ...plan.prunedVmIds]);
@@ -207,24 +207,24 @@ interface Waiting {
   readonly reasons: readonly string[];
   readonly pending: readonly Judgement[];
   readonly isTimed: boolean;
-  readonly goesBack: boolean;
+  readonly rollsBack: boolean;
 }
 
-function planWait({ plan, stalledMs }: Facts, { reasons, pending, isTimed, goesBack }: Waiting): Next {
+function planWait({ plan, stalledMs }: Facts, { reasons, pending, isTimed, rollsBack }: Waiting): Next {
   const progress = `${reasons[0]}${reasons.length > 1 ? ` (and ${reasons.length - 1} more)` : ""}`;
   const limitMs = pending.reduce((least, { patienceMs = least }) => Math.min(least, patienceMs), STALL_LIMIT_MS);
   if (!isTimed && stalledMs >= limitMs)
-    return { kind: "fail", failure: { message: `after ${formatDuration(limitMs)}, ${progress}` }, goesBack };
+    return { kind: "fail", failure: { message: `after ${formatDuration(limitMs)}, ${progress}` }, rollsBack };
   return { kind: "wait", state: plan.waits.length > 0 ? ApplyState.WRITING : ApplyState.RELEASING, progress, isTimed };
 }
 
 /** A copy can take hours, so it has no deadline. */
 function planEnd(facts: Facts, problems: readonly Judgement[]): Next {
-  const { view, judge, plan, isGoingBack } = facts;
+  const { view, judge, plan, isRollback } = facts;
   const vms = plan.targets.flatMap(({ kind, name, project }) =>
     kind === "vm" ? (view.findVm(name, project) ?? []) : [],
   );
-  const [copy] = isGoingBack ? [] : findMissingCopies(view, plan.targets, vms);
+  const [copy] = isRollback ? [] : findMissingCopies(view, plan.targets, vms);
   if (copy !== undefined)
     return { kind: "wait", state: ApplyState.COPYING, progress: `it waits for ${copy}`, isTimed: true };
   const leaving = new Set(plan.prunedVmIds);
@@ -232,6 +232,6 @@ function planEnd(facts: Facts, problems: readonly Judgement[]): Next {
   const reasons = plan.prunedVmIds
     .flatMap((id) => view.vm(id) ?? [])
     .flatMap((vm) => judge.whyVmMustStay(vm, isLeaving) ?? []);
-  if (reasons.length === 0 || isGoingBack) return { kind: "prune", problems };
-  return planWait(facts, { reasons, pending: [], isTimed: false, goesBack: false });
+  if (reasons.length === 0 || isRollback) return { kind: "converged", problems };
+  return planWait(facts, { reasons, pending: [], isTimed: false, rollsBack: false });
 }

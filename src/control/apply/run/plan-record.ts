@@ -13,8 +13,8 @@ import { findImported, stepToVersion } from "../plan-images.ts";
 import { ownsVms } from "../plan-owners.ts";
 import { reserveAddresses } from "../reserve-addresses.ts";
 import type { Caller, Step } from "../steps.ts";
-import { declareReturn, type EarlierItem, findStored, isEarlier } from "./earlier.ts";
-import type { Lineage } from "./lineage.ts";
+import { declareRollback, type EarlierItem, findStored, isEarlier } from "./earlier.ts";
+import type { Authorship } from "./authorship.ts";
 import type { Failure } from "./plan-next.ts";
 import { BlixardError } from "#base/errors.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
@@ -32,7 +32,7 @@ export interface RecordPlan extends Plan {
   readonly reservedAddresses: ReadonlySet<string>;
   /** These sentences name what cannot go back. */
   readonly notes: readonly string[];
-  /** It says why the way back is not complete. An undo is refused with it. */
+  /** It says why the rollback is not complete. An undo is refused with it. */
   readonly refusal?: BlixardError | undefined;
 }
 
@@ -62,7 +62,7 @@ export async function planRecord(planning: RecordPlanning): Promise<RecordPlan> 
   let left = items.filter((item) => !lost.has(item) && !ending.has(item));
   let refusal = notes[0] === undefined ? undefined : new BlixardError("APPLY_NOT_UNDOABLE", notes[0].slice(0, -1));
   for (let attempt = 1; ; attempt++) {
-    const { order, ...declared } = declareReturn(view, left, planning.header);
+    const { order, ...declared } = declareRollback(view, left, planning.header);
     const planned = await plan({ ...common, ...declared }, notes);
     const refused = new Map(planned.problems.map((problem) => [order[problem.declaration ?? -1], problem]));
     if (refused.size === 0 || refused.has(undefined) || attempt === MAXIMUM_ATTEMPTS)
@@ -123,14 +123,14 @@ export function hasGuests(object: ObjectName): boolean {
 export function isRepetition(
   view: StoreView,
   { change }: Step,
-  lineage: Lineage,
+  authorship: Authorship,
   isSettled: (path: string) => boolean,
 ): boolean {
   if (!(hasGuests(change) || isImage(change)) || (change.action !== "create" && change.action !== "update"))
     return false;
   // The leader may have ended between the change and its entry in the list.
   const group = change.kind === groupKind.name ? view.object(groupKind, change.project, change.name) : undefined;
-  return isSettled(pathOf(change)) || lineage.isOwn(group?.assigned?.versions[0]?.created);
+  return isSettled(pathOf(change)) || authorship.isOwn(group?.assigned?.versions[0]?.created);
 }
 
 /** The caller has provided these, so the leader needs only their names. */
@@ -148,7 +148,7 @@ export function planImportedVersions(view: StoreView, items: readonly ApplyItemR
   });
 }
 
-/** Somebody may import another version while a part waits for its turn. The part would then get that one. */
+/** Somebody may import another version while an object waits for its turn. The object would then get that one. */
 export function findReplacedImage(
   view: StoreView,
   items: readonly ApplyItemRecord[],

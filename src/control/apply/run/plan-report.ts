@@ -1,4 +1,4 @@
-/** Reads from the cluster what an apply has done, for its record and for its way back. Pure. */
+/** Reads from the cluster what an apply has done, for its record and for its rollback. Pure. */
 import type { Apply } from "#gen/api/blixard/v1/apply_pb.ts";
 import { JobRunState } from "#gen/api/blixard/v1/job_pb.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
@@ -12,7 +12,7 @@ import type { StoredApply } from "#store/records/apply-record.ts";
 import { type Step, stepFor } from "../steps.ts";
 import { type EarlierItem, findStored } from "./earlier.ts";
 import type { ApplyPorts } from "./journal.ts";
-import { type Lineage, lineageOf } from "./lineage.ts";
+import { type Authorship, authorshipOf } from "./authorship.ts";
 
 const MAXIMUM_NOTES = 20;
 const MAXIMUM_RUNS = 100;
@@ -29,10 +29,10 @@ function jobsOf(view: StoreView, { apply }: StoredApply) {
 
 /** A run that has not started has done nothing. */
 export function describeRuns(view: StoreView, record: StoredApply): string[] {
-  const lineage = lineageOf(record);
+  const authorship = authorshipOf(record);
   const sentences = jobsOf(view, record).flatMap((job) =>
     assignedOf(job)
-      .runs.filter((run) => lineage.includes(run.requested) && run.startTime !== undefined)
+      .runs.filter((run) => authorship.includes(run.requested) && run.startTime !== undefined)
       .map((run) => runSentence(job, run))
       .toReversed(),
   );
@@ -43,35 +43,30 @@ export function describeRuns(view: StoreView, record: StoredApply): string[] {
 export function describeReleases(
   view: StoreView,
   earlier: readonly EarlierItem[],
-  lineage: Lineage,
+  authorship: Authorship,
 ): readonly string[] {
   return earlier.flatMap(({ earlier: { object } }) => {
     const group = object.kind === groupKind.name ? view.object(groupKind, object.project, object.name) : undefined;
     const version = group?.assigned?.versions[0];
-    const isCompared = version?.release?.evidence !== undefined && lineage.includes(version.created);
+    const isCompared = version?.release?.evidence !== undefined && authorship.includes(version.created);
     return isCompared ? `group ${object.name}: ${releaseReason(version)}` : [];
   });
 }
 
 /** Going back to nothing would only turn a crash loop into an outage, so a first apply has no probation. */
-export function hasProbation(view: StoreView, earlier: readonly EarlierItem[], deletions: readonly Step[]): boolean {
+export function hasProbation(view: StoreView, earlier: readonly EarlierItem[]): boolean {
   const serves = ({ kind }: ObjectName): boolean => kind === "vm" || kind === groupKind.name;
-  const parts = earlier.filter((item) => serves(item.earlier.object));
-  const replacesSome = parts.some(({ declaration }) => declaration) || deletions.some(({ change }) => serves(change));
-  return replacesSome && parts.some((item) => findStored(view, item.earlier.object) !== undefined);
+  const objects = earlier.filter((item) => serves(item.earlier.object));
+  const replacesSome = objects.some(({ declaration }) => declaration);
+  return replacesSome && objects.some((item) => findStored(view, item.earlier.object) !== undefined);
 }
 
-/** A migration that has begun may finish, but no other begins. And what the apply has put into the trash comes back. */
-export function stepsBeforeReturn(
-  view: StoreView,
-  record: StoredApply,
-  lost: readonly EarlierItem[],
-  { trash }: ApplyPorts,
-): readonly Step[] {
-  const lineage = lineageOf(record);
-  const cancellations = jobsOf(view, record).flatMap((job) => {
+/** A migration that has begun may finish during a rollback, but no other begins. */
+export function planCancellations(view: StoreView, record: StoredApply): readonly Step[] {
+  const authorship = authorshipOf(record);
+  return jobsOf(view, record).flatMap((job) => {
     const run = activeRunOf(job);
-    if (run?.state !== JobRunState.PENDING || run.cancelled !== undefined || !lineage.includes(run.requested))
+    if (run?.state !== JobRunState.PENDING || run.cancelled !== undefined || !authorship.includes(run.requested))
       return [];
     const { name } = job.metadata;
     return stepFor("stop", nameOf(jobKind, job), ({ objects }, request, signal) =>
@@ -87,12 +82,14 @@ export function stepsBeforeReturn(
       ),
     );
   });
+}
+
+export function planRestores(lost: readonly EarlierItem[], { trash }: ApplyPorts): readonly Step[] {
   // A VM comes back with its volumes only if those are there.
   const inOrder = lost
     .map(({ earlier }) => earlier.object)
     .toSorted((a, b) => Number(a.kind === "vm") - Number(b.kind === "vm"));
-  const restores = inOrder.map((object) =>
+  return inOrder.map((object) =>
     stepFor("restored", object, (_writers, request, signal) => trash.restore({ ...request, item: object.id }, signal)),
   );
-  return [...cancellations, ...restores];
 }

@@ -10,11 +10,11 @@ import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Plan } from "../plan-apply.ts";
 import { type Step, type StepCall, stepFor, type DeclaredObject } from "../steps.ts";
-import type { Lineage } from "./lineage.ts";
+import type { Authorship } from "./authorship.ts";
 
 export interface Restart {
   readonly vm: Vm;
-  /** Its guest must end before it starts again, and the first half is done. */
+  /** Its guest must end before it starts again, and the apply has requested that stop. */
   readonly hasBegun: boolean;
   /** It is undefined while the guest stops. */
   readonly step: Step | undefined;
@@ -24,15 +24,15 @@ export interface Restart {
 export function findRestarts(
   view: StoreView,
   targets: readonly DeclaredObject[],
-  lineage: Lineage,
+  authorship: Authorship,
 ): readonly Restart[] {
   const rankOf = ({ vm, hasBegun }: Restart): number => (hasBegun ? 0 : vm.status.state === "running" ? 2 : 1);
   return targets
-    .flatMap((target) => findRestart(view, target, lineage) ?? [])
+    .flatMap((target) => findRestart(view, target, authorship) ?? [])
     .toSorted((a, b) => rankOf(a) - rankOf(b));
 }
 
-function findRestart(view: StoreView, target: DeclaredObject, lineage: Lineage): Restart | undefined {
+function findRestart(view: StoreView, target: DeclaredObject, authorship: Authorship): Restart | undefined {
   const { content } = target.declaration;
   const stored = content.case === "vm" && !content.value.stopped ? view.findVm(target.name, target.project) : undefined;
   if (stored === undefined) return undefined;
@@ -43,20 +43,20 @@ function findRestart(view: StoreView, target: DeclaredObject, lineage: Lineage):
       vms.changeVm(kind, { ...given, vm: intent.id }, signal),
     );
   const [newest] = intent.operations;
-  if (newest?.kind === "stop" && lineage.isOwn(newest))
+  if (newest?.kind === "stop" && authorship.isOwn(newest))
     return { vm, hasBegun: true, step: isStopped(vm) ? request("start") : undefined };
   // A guest that has ended by itself, such as a batch, does not run again because of a change.
   const hasEnded = status.state === "stopped" && status.completion !== undefined;
   if (intent.pending === undefined || intent.desiredState !== "running" || hasEnded) return undefined;
-  // On the way back, only a guest that has left its earlier settings restarts.
+  // In a rollback, only a guest that has left its earlier settings restarts.
   if (target.earlier?.generation === intent.generation) return undefined;
   const hasTried = intent.operations.some(
-    (each) => lineage.isOwn(each) && (each.kind === "restart" || each.kind === "start"),
+    (each) => authorship.isOwn(each) && (each.kind === "restart" || each.kind === "start"),
   );
   return hasTried ? undefined : { vm, hasBegun: false, step: request(needsStop(vm) ? "stop" : "restart") };
 }
 
-export interface Run {
+export interface JobStart {
   readonly job: ObjectName;
   /** It is undefined while another run of the job is in progress. */
   readonly step: Step | undefined;
@@ -64,10 +64,15 @@ export interface Run {
 
 /**
  * A job runs once for all that wait for it.
- * @param starting the paths of the parts that have yet to start their guests
+ * @param starting the paths of the objects that have yet to start their guests
  */
-export function findRuns(view: StoreView, plan: Plan, starting: Iterable<string>, lineage: Lineage): readonly Run[] {
-  const runs = new Map<string, Run>();
+export function findRuns(
+  view: StoreView,
+  plan: Plan,
+  starting: Iterable<string>,
+  authorship: Authorship,
+): readonly JobStart[] {
+  const runs = new Map<string, JobStart>();
   const waiting = new Set(starting);
   const named = new Set(
     plan.dependencies
@@ -76,7 +81,7 @@ export function findRuns(view: StoreView, plan: Plan, starting: Iterable<string>
   );
   function consider(name: ObjectName, isWanted: (job: ObjectOf<Job>) => boolean): void {
     const job = view.object(jobKind, name.project, name.name);
-    if (job === undefined || hasRunFor(job, lineage) || !isWanted(job)) return;
+    if (job === undefined || hasRunFor(job, authorship) || !isWanted(job)) return;
     const write: StepCall = ({ objects }, request, signal) =>
       objects.act(
         jobKind,
@@ -95,7 +100,8 @@ export function findRuns(view: StoreView, plan: Plan, starting: Iterable<string>
     waiting.add(pathOf(name));
   }
   for (const target of plan.targets.filter(({ kind, earlier }) => kind === jobKind.name && earlier === undefined)) {
-    const isNew = (job: ObjectOf<Job>): boolean => assignedOf(job).isChanged && lineage.includes(job.metadata.updated);
+    const isNew = (job: ObjectOf<Job>): boolean =>
+      assignedOf(job).isChanged && authorship.includes(job.metadata.updated);
     if (named.has(pathOf(target))) consider(target, isNew);
   }
   for (const path of waiting) {
@@ -109,10 +115,10 @@ export function findRuns(view: StoreView, plan: Plan, starting: Iterable<string>
 }
 
 /** The run of a replaced apply counts if it had the same settings, and has not failed. */
-function hasRunFor(job: ObjectOf<Job>, lineage: Lineage): boolean {
+function hasRunFor(job: ObjectOf<Job>, authorship: Authorship): boolean {
   const { runs, isChanged } = assignedOf(job);
-  if (runs.some(({ requested }) => lineage.isOwn(requested))) return true;
-  return !isChanged && lineage.includes(runs[0]?.requested) && !hasFailed(job);
+  if (runs.some(({ requested }) => authorship.isOwn(requested))) return true;
+  return !isChanged && authorship.includes(runs[0]?.requested) && !hasFailed(job);
 }
 
 /** A run whose result is unknown is never repeated by itself. */

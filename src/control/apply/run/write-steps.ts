@@ -24,14 +24,20 @@ export interface Refusal {
   readonly error: BlixardError;
 }
 
+export interface WriteResult {
+  readonly written: ReadonlySet<Step>;
+  readonly refusal: Refusal | undefined;
+}
+
 const CONCURRENT_STEPS = 16;
 
 /**
- * Marks the changes that it has made as `done`. The first refusal ends it.
+ * The first refusal ends it.
  * @throws BlixardError NOT_LEADER, STORE_*
  */
-export async function writeSteps(writing: StepWriting, steps: readonly Step[]): Promise<Refusal | undefined> {
+export async function writeSteps(writing: StepWriting, steps: readonly Step[]): Promise<WriteResult> {
   const { writers, reservedAddresses, signal } = writing;
+  const written = new Set<Step>();
   let refusal: Refusal | undefined;
   /** A later step must not take the release of its object for the change of somebody else. */
   const generations = new Map<string, number>();
@@ -52,9 +58,9 @@ export async function writeSteps(writing: StepWriting, steps: readonly Step[]): 
     return { ...request, input: { ...requestOf(step), ...own, generation } };
   }
 
-  function finish({ change }: Step, object?: ObjectOf): void {
-    if (object !== undefined) generations.set(pathOf(change), object.metadata.generation);
-    change.done = true;
+  function finish(step: Step, object?: ObjectOf): void {
+    if (object !== undefined) generations.set(pathOf(step.change), object.metadata.generation);
+    written.add(step);
   }
 
   function asRefusal(error: unknown): BlixardError {
@@ -102,7 +108,7 @@ export async function writeSteps(writing: StepWriting, steps: readonly Step[]): 
     if (refusal !== undefined) break;
     await (group.some(joinsPrevious) ? writeTogether(group) : forEachConcurrently(group, CONCURRENT_STEPS, writeOne));
   }
-  return refusal;
+  return { written, refusal };
 }
 
 /** These say nothing about the request, so the leader tries it again. */

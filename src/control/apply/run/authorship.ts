@@ -14,8 +14,8 @@ const BACK = ".back";
 
 type Operation = Pick<Change, "operationId"> | undefined;
 
-export interface Lineage {
-  /** Its operation IDs have this ID. The way back has another one than the way there. */
+export interface Authorship {
+  /** Its operation IDs have this ID. Those of a rollback have another one. */
   readonly writerId: string;
   /** The apply has made the request in its present direction. */
   isOwn(operation: Operation): boolean;
@@ -23,12 +23,12 @@ export interface Lineage {
   includes(operation: Operation): boolean;
 }
 
-export function lineageOf({ apply, lineage }: Pick<StoredApply, "apply" | "lineage">): Lineage {
+export function authorshipOf({ apply, lineage: chain }: Pick<StoredApply, "apply" | "lineage">): Authorship {
   const writerId = apply.state === ApplyState.GOING_BACK ? `${apply.id}${BACK}` : apply.id;
   return {
     writerId,
     isOwn: (operation) => applyIdOf(operation?.operationId) === writerId,
-    includes: (operation) => lineage.includes(authorOf(operation) ?? ""),
+    includes: (operation) => chain.includes(authorOf(operation) ?? ""),
   };
 }
 
@@ -36,8 +36,8 @@ function authorOf(operation: Operation): string | undefined {
   return applyIdOf(operation?.operationId)?.replace(BACK, "");
 }
 
-/** Returns why an apply has gone back, if it has made this request on that way, and is still known. */
-export function reasonOfReturn({ applies }: Pick<StoreView, "applies">, operation: Operation): string | undefined {
+/** Returns why an apply has gone back, if it has made this request in its rollback, and is still known. */
+export function reasonOfRollback({ applies }: Pick<StoreView, "applies">, operation: Operation): string | undefined {
   if (applyIdOf(operation?.operationId)?.endsWith(BACK) !== true) return undefined;
   const apply = applies.get(authorOf(operation) ?? "")?.value.apply;
   return apply?.failure && `apply ${apply.id} went back: ${apply.failure.message}`;
@@ -51,9 +51,9 @@ export function isOfRunningApply({ applies }: StoreView, operation: Operation): 
   return applies.values().some(({ value }) => isRunning(value.apply) && value.lineage.includes(record.apply.id));
 }
 
-/** The earlier settings of a lineage are stored under this ID. */
-export function firstIdOf({ lineage, apply }: StoredApply): string {
-  return lineage[0] ?? apply.id;
+/** An apply and those that it has replaced share their earlier settings, which are stored under this ID. */
+export function firstIdOf({ lineage: chain, apply }: StoredApply): string {
+  return chain[0] ?? apply.id;
 }
 
 export function turnedBack(record: StoredApply, changes: Partial<Apply>): StoredApply {

@@ -1,6 +1,6 @@
 /**
- * Says how far the parts of an apply are: its VMs, groups, jobs and services. The verdicts on versions come from
- * `../../judge/`. This adds whose part it is, because only what the apply has started can take it back. Pure.
+ * Says how far the objects of an apply are: its VMs, groups, jobs and services. The verdicts on versions come from
+ * `../../judge/`. This adds who has started each, because only what the apply has started can take it back. Pure.
  */
 import { JobRunState } from "#gen/api/blixard/v1/job_pb.ts";
 import { isWithinLast } from "#base/clock.ts";
@@ -23,11 +23,11 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { timeFromMessage } from "#wire/common-codec.ts";
 import { verdictOfGroup, verdictOfVm } from "../../judge/read-verdict.ts";
 import type { Dependency } from "../plan-after.ts";
-import type { Lineage } from "./lineage.ts";
+import type { Authorship } from "./authorship.ts";
 import type { Plan } from "../plan-apply.ts";
 import { releaseHints } from "#kinds/declared/group/group-texts.ts";
 
-export interface PartVerdict {
+export interface ObjectVerdict {
   readonly kind: "pending" | "good" | "bad";
   readonly message: string;
   /** The apply has started what is judged. */
@@ -43,7 +43,7 @@ export interface PartVerdict {
 export interface Judged {
   readonly view: StoreView;
   readonly nowMs: number;
-  readonly lineage: Lineage;
+  readonly authorship: Authorship;
   /** The plan has expected these versions of groups, by their paths. */
   readonly versions: ReadonlyMap<string, number>;
 }
@@ -56,34 +56,34 @@ export function plannedVersionsOf(plan: Plan | undefined): Judged["versions"] {
 }
 
 /** A test of the API has no nodes, and replaces this. */
-export type Judge = (judged: Judged) => PartJudge;
+export type Judge = (judged: Judged) => ObjectJudge;
 
-export interface PartJudge {
-  verdictOf(part: ObjectName): PartVerdict;
+export interface ObjectJudge {
+  verdictOf(subject: ObjectName): ObjectVerdict;
   /** Returns undefined if the condition holds. */
   whyNotReached(dependency: Dependency): string | undefined;
   /** A VM that serves must not stop while another one of its service, which is meant to replace it, fails its check. */
   whyVmMustStay(vm: Vm, isLeaving: (other: Vm) => boolean): string | undefined;
 }
 
-const GOOD: PartVerdict = { kind: "good", message: "" };
-const DELETED: PartVerdict = { kind: "bad", message: "it has been deleted" };
+const GOOD: ObjectVerdict = { kind: "good", message: "" };
+const DELETED: ObjectVerdict = { kind: "bad", message: "it has been deleted" };
 /** The nodes need this long to check the VMs of a service with its new settings. */
 const FIRST_CHECK_MS = 10_000;
 /** A single VM has as long to pass a check. */
 const FAILING_CHECK_MS = 120_000;
 
-export const judgeParts: Judge = (judged) => {
+export const judgeObjects: Judge = (judged) => {
   const { view } = judged;
   let checks: ReadonlyMap<string, readonly Vm[]> | undefined;
   /** Searching a network for each of its services would take quadratic time. */
   const checkedBy = (serviceId: string): readonly Vm[] => (checks ??= indexChecks(view)).get(serviceId) ?? [];
   return {
-    verdictOf(part) {
-      if (part.kind === "vm") return judgeVm(judged, part);
-      if (part.kind === groupKind.name) return judgeGroup(judged, part);
-      if (part.kind === jobKind.name) return judgeJob(judged, part);
-      return part.kind === serviceKind.name ? judgeService(judged, part, checkedBy) : GOOD;
+    verdictOf(subject) {
+      if (subject.kind === "vm") return judgeVm(judged, subject);
+      if (subject.kind === groupKind.name) return judgeGroup(judged, subject);
+      if (subject.kind === jobKind.name) return judgeJob(judged, subject);
+      return subject.kind === serviceKind.name ? judgeService(judged, subject, checkedBy) : GOOD;
     },
     whyNotReached(dependency) {
       if (dependency.on.kind === "vm") return whyVmIsNot(view, dependency);
@@ -108,19 +108,19 @@ function indexChecks(view: StoreView): ReadonlyMap<string, readonly Vm[]> {
   return index;
 }
 
-function judgeVm({ view, nowMs, lineage }: Judged, { project, name }: ObjectName): PartVerdict {
+function judgeVm({ view, nowMs, authorship }: Judged, { project, name }: ObjectName): ObjectVerdict {
   const vm = view.findVm(name, project);
   if (vm === undefined || isBeingDeleted(vm.intent)) return DELETED;
   const { intent, status } = vm;
   const [newest] = intent.operations;
-  const isOwn = lineage.includes(newest) && newest?.kind !== "update";
+  const isOwn = authorship.includes(newest) && newest?.kind !== "update";
   const { kind, message } = verdictOfVm(vm, nowMs);
   const isTimed = intent.release?.state === "proving";
   const log = { source: `vm/${name}`, version: 0 };
   if (kind !== "good") return { kind, message, isOwn, isTimed, log };
   if (status.observedGeneration < intent.generation) return { kind: "pending", message: stateText(vm), isOwn };
   if (status.state === "running" && !areVolumesSettled(vm))
-    return { kind: "pending", message: "its volumes are changing", isOwn: lineage.includes(newest) };
+    return { kind: "pending", message: "its volumes are changing", isOwn: authorship.includes(newest) };
   if (status.state === intent.desiredState || hasCompleted(vm)) return GOOD;
   // Its restart policy does not start it again.
   const hasEnded = status.completion?.generation === intent.generation;
@@ -135,20 +135,20 @@ function hasCompleted({ intent, status }: Vm): boolean {
   return status.completion?.generation === intent.generation && !!status.lastExit && isCleanExit(status.lastExit);
 }
 
-function judgeGroup(judged: Judged, part: ObjectName): PartVerdict {
-  const { view, nowMs, lineage } = judged;
-  const group = view.object(groupKind, part.project, part.name);
+function judgeGroup(judged: Judged, subject: ObjectName): ObjectVerdict {
+  const { view, nowMs, authorship } = judged;
+  const group = view.object(groupKind, subject.project, subject.name);
   const [newest] = group === undefined ? [] : assignedOf(group).versions;
   if (group === undefined || newest === undefined) return DELETED;
-  const isAwaited = lineage.isOwn(newest.created) || newest.number === judged.versions.get(pathOf(part));
+  const isAwaited = authorship.isOwn(newest.created) || newest.number === judged.versions.get(pathOf(subject));
   const version = isAwaited ? newest : (targetOf(group) ?? newest);
   const { number, before, release } = version;
-  const isOwn = lineage.includes(version.created);
+  const isOwn = authorship.includes(version.created);
   const { kind, message, reason } = verdictOfGroup(view, group, number, nowMs);
   const log =
     reason === "job_failed" && release?.jobRun
       ? { source: `job/${before}`, version: release.jobRun }
-      : { source: `group/${part.name}`, version: number };
+      : { source: `group/${subject.name}`, version: number };
   const hint = releaseHints(group, version).join(" ");
   if (kind !== "good") return { kind, message: message || "its release begins", isOwn, isTimed: true, log, hint };
   const { count, problem } = assignedOf(group);
@@ -157,7 +157,7 @@ function judgeGroup(judged: Judged, part: ObjectName): PartVerdict {
   const why = problem || other?.problem;
   const shortfall = `${serving} of ${count} members serve${why ? `; ${why}` : ""}`;
   // A higher count adds no version.
-  return { kind: "pending", message: shortfall, isOwn: isOwn || lineage.includes(group.metadata.updated) };
+  return { kind: "pending", message: shortfall, isOwn: isOwn || authorship.includes(group.metadata.updated) };
 }
 
 /** A member on a lost node may stay beside its replacement, and its deletion may never end. */
@@ -183,17 +183,19 @@ function countMembers(view: StoreView, groupId: string, version: number) {
 }
 
 /** Other runs than those of the apply count only for a job that runs once. */
-function judgeJob({ view, lineage }: Judged, { project, name }: ObjectName): PartVerdict {
+function judgeJob({ view, authorship }: Judged, { project, name }: ObjectName): ObjectVerdict {
   const job = view.object(jobKind, project, name);
   if (job === undefined) return DELETED;
   const { runs } = runsOf(job);
-  const own = runs.find((run) => lineage.isOwn(run.requested) || (lineage.includes(run.requested) && isActive(run)));
+  const own = runs.find(
+    (run) => authorship.isOwn(run.requested) || (authorship.includes(run.requested) && isActive(run)),
+  );
   const run = own ?? (runsAtCreation(job.spec) ? runs[0] : undefined);
   if (run === undefined || run.state === JobRunState.SUCCEEDED) return GOOD;
   const isOwn = own !== undefined;
   if (isActive(run))
     return { kind: "pending", message: progressOf(run, view.vmsOwnedBy(job.metadata.id)), isTimed: true };
-  // The release that waits for the run must record this cause, before the way back calls it undone.
+  // The release that waits for the run must record this cause, before the rollback calls it undone.
   const group = run.release && view.objectById(groupKind, run.release.groupId);
   if (group !== undefined && isInProgress(versionOf(group, run.release?.version ?? 0)))
     return { kind: "pending", message: runSentence(job, run), isTimed: true };
@@ -209,13 +211,13 @@ function judgeJob({ view, lineage }: Judged, { project, name }: ObjectName): Par
 
 /** A wrong port or check takes a service down without any release that could fail. */
 function judgeService(
-  { view, nowMs, lineage }: Judged,
-  part: ObjectName,
+  { view, nowMs, authorship }: Judged,
+  subject: ObjectName,
   checkedBy: (id: string) => readonly Vm[],
-): PartVerdict {
-  const object = view.object(serviceKind, part.project, part.name);
+): ObjectVerdict {
+  const object = view.object(serviceKind, subject.project, subject.name);
   const service = object && serviceOf(object);
-  if (service?.check === undefined || !lineage.includes(object?.metadata.updated)) return GOOD;
+  if (service?.check === undefined || !authorship.includes(object?.metadata.updated)) return GOOD;
   const checked = checkedBy(service.id);
   const [first] = checked;
   if (first !== undefined && !checked.some((vm) => whyNotServing(service, vm) === "")) {
@@ -225,7 +227,7 @@ function judgeService(
   const isCurrent = first !== undefined && object?.metadata.generation === 1;
   if (isCurrent || !isWithinLast(FIRST_CHECK_MS, timeFromMessage(object?.metadata.updated?.time), nowMs)) return GOOD;
   const isSelected = (vm: Vm): boolean => healthOf(vm).isReady && selects(service.selector, vm.intent.spec.labels);
-  const hasVms = first !== undefined || view.vmsByName(part.project).some(isSelected);
+  const hasVms = first !== undefined || view.vmsByName(subject.project).some(isSelected);
   return hasVms ? { kind: "pending", message: "it checks its VMs", isTimed: true } : GOOD;
 }
 
@@ -253,12 +255,12 @@ function whyGroupIsNot(view: StoreView, { on, condition }: Dependency): string |
   return goodOf(group) === undefined && serving >= count ? undefined : (version.release?.message ?? "");
 }
 
-function whyJobIsNot({ view, lineage }: Judged, { on, condition }: Dependency): string | undefined {
+function whyJobIsNot({ view, authorship }: Judged, { on, condition }: Dependency): string | undefined {
   const job = view.object(jobKind, on.project, on.name);
   if (job === undefined) return DELETED.message;
   if (condition === "runnable") return undefined;
   const { runs } = runsOf(job);
-  const run = runs.find(({ requested }) => lineage.includes(requested)) ?? runs[0];
+  const run = runs.find(({ requested }) => authorship.includes(requested)) ?? runs[0];
   if (run === undefined) return "it has not run";
   const isReached =
     run.state === JobRunState.SUCCEEDED || (condition === "started" && run.state === JobRunState.RUNNING);
