@@ -2,6 +2,7 @@
  * Makes the TOML of Compose files, and reads it like any other file. So `apply` does exactly what `convert` prints, and
  * problems of the TOML or of the cluster name the lines of the Compose file.
  */
+import { basename, join } from "node:path";
 import { byPlace, formatProblem, type Problem } from "#config/problem.ts";
 import { MAXIMUM_CONFIG_BYTES } from "#config/text-files.ts";
 import type { Position } from "#config/toml-document.ts";
@@ -46,7 +47,9 @@ export function convertCompose(request: ProjectRequest, options: TranslationOpti
   }
   const toml = lines.map(({ text }) => `${text}\n`).join("");
   const originAt = ({ line }: Position) => lines[line - 1]?.origin ?? project.root;
-  const file = parseFile(path, toml, { ...project.variables, ...Object.fromEntries(translation.madeVariables) });
+  // The paths in the TOML begin in the folder of its file.
+  const tomlPath = request.projectDirectory === undefined ? path : join(request.projectDirectory, basename(path));
+  const file = parseFile(tomlPath, toml, { ...project.variables, ...Object.fromEntries(translation.madeVariables) });
   const relocated = (problem: Problem): Problem => {
     const { place, key } = problem.place.kind === "file" ? originAt(problem.place) : project.root;
     return { ...problem, place, ...(key !== "" && { key }) };
@@ -55,7 +58,7 @@ export function convertCompose(request: ProjectRequest, options: TranslationOpti
   if (problems.length > 0) throw fileError(path, problems);
   const tables = file.tables.map((table) => ({ ...table, placeAt: (position: Position) => originAt(position).place }));
   // The others advise on the TOML, which the user has not written.
-  const warnings = file.warnings.filter((warning) => !warning.startsWith(`${path}:`));
+  const warnings = file.warnings.filter((warning) => !warning.startsWith(`${tomlPath}:`));
   const services = [...entriesOf(project.root, "services"), ...entriesOf(project.root, "jobs")];
   return {
     toml,

@@ -15,6 +15,8 @@ import type { ProjectRequest, SourceFile } from "./read/load-project.ts";
 export interface ComposeChoice extends FoundComposeFiles {
   readonly profile: readonly string[];
   readonly envFile: readonly string[];
+  /** The caller has read the files already, so the other fields do not count. */
+  readonly sources?: ProjectRequest | undefined;
 }
 
 type ImageVolumes = ReadonlyMap<string, readonly string[]>;
@@ -24,6 +26,7 @@ const NO_LAN =
 
 /** @throws BlixardError USAGE, CONFIG_UNREADABLE */
 export async function readComposeFiles({ io, signal }: CommandContext, choice: ComposeChoice): Promise<ProjectRequest> {
+  if (choice.sources !== undefined) return choice.sources;
   const files: SourceFile[] = [];
   for (const path of choice.file) {
     files.push(

@@ -17,6 +17,7 @@ import { formatPlace, MAXIMUM_SHOWN_PROBLEMS } from "#config/problem.ts";
 import { countText } from "#view/counts.ts";
 import { anyText, flag, type OptionValues, repeated } from "../../command.ts";
 import { composeOptions, findComposeFiles } from "../../compose/find-files.ts";
+import type { ComposeChoice } from "../../compose/load-compose.ts";
 import type { CommandContext } from "../../context.ts";
 import {
   fileError,
@@ -43,6 +44,8 @@ export const fileOptions = {
   ...nodeOptions,
 };
 
+export type FileChoice = OptionValues<typeof fileOptions> & Pick<ComposeChoice, "sources">;
+
 export interface FileRequest extends LoadedFiles {
   readonly header: ApplyHeader;
 }
@@ -51,10 +54,7 @@ export interface FileRequest extends LoadedFiles {
 const BATCH_BYTES = 16_000;
 
 /** @throws BlixardError USAGE, CONFIG_UNREADABLE; ConfigError */
-export async function readRequest(
-  context: CommandContext,
-  options: OptionValues<typeof fileOptions>,
-): Promise<FileRequest> {
+export async function readRequest(context: CommandContext, options: FileChoice): Promise<FileRequest> {
   const { prune } = options;
   const loaded = await loadAnyFiles(context, options);
   const { path, files, tables, isFolder } = loaded;
@@ -83,10 +83,10 @@ export async function readRequest(
   return { ...loaded, header };
 }
 
-async function loadAnyFiles(context: CommandContext, options: OptionValues<typeof fileOptions>): Promise<LoadedFiles> {
+async function loadAnyFiles(context: CommandContext, options: FileChoice): Promise<LoadedFiles> {
   const { file, profile, envFile, project } = options;
-  const composeFiles = findComposeFiles(options, context.io.environment);
-  if (composeFiles.file.length > 0) {
+  const composeFiles = options.sources === undefined ? findComposeFiles(options, context.io.environment) : { file };
+  if (options.sources !== undefined || composeFiles.file.length > 0) {
     const { loadCompose } = await import("../../compose/load-compose.ts");
     return loadCompose(context, { ...options, ...composeFiles }, async (tables) => {
       const header = create(ApplyHeaderSchema);

@@ -36,6 +36,10 @@ export interface ProjectRequest extends EnvFileChoice {
   /** Its `.env` may have named the files, and it overrides the one beside the first file. */
   readonly searchedFolder?: string | undefined;
   readonly profiles: readonly string[];
+  /** It overrides every other source of the name. */
+  readonly projectName?: string | undefined;
+  /** It replaces the folder of the first file. */
+  readonly projectDirectory?: string | undefined;
 }
 
 export interface Project {
@@ -65,14 +69,15 @@ const SECTIONS_WITH_SERVICES = ["services", "jobs"];
 /** Never throws because of the files' content. */
 export function loadProject(request: ProjectRequest, report: Report): Project {
   const { files, environment } = request;
-  const directory = dirname(resolve(files[0].path));
+  const directory = resolve(request.projectDirectory ?? dirname(files[0].path));
   const top: Origin = { place: placeIn(files[0].path, { line: 1, column: 1 }), key: "" };
   const groups = findEnvFiles(request, [request.searchedFolder ?? directory, directory]);
   const envFiles = groups.toReversed().flat();
   // The TOML names these files too, and reading it reports what is wrong with them.
   const variables = groups.reduce((outer, paths) => readVariables(outer, paths, top, new Report()), environment);
   const loader = new Loader(report);
-  const named = variables[NAME_VARIABLE] || loader.findName(files, { directory, variables, includers: [] });
+  const named =
+    request.projectName || variables[NAME_VARIABLE] || loader.findName(files, { directory, variables, includers: [] });
   const name = (named || basename(directory)).toLowerCase().replaceAll(/[^a-z0-9_-]/g, "");
   // All projects with such a name would share their volumes.
   if (!/[a-z0-9]/.test(name))
