@@ -22,6 +22,7 @@ import type { GuestState, Machine, Runtime, RuntimeCapabilities } from "#runtime
 import type { Telemetry } from "#telemetry/port.ts";
 import type { AssignmentEvent, ControlPlane, PeerNodes, Heartbeat } from "./control-plane.ts";
 import { type AssignedVms, createAssignedVms } from "./assigned-vms.ts";
+import { createDriveWatch } from "./node/drive-watch.ts";
 import { createHeartbeats } from "./node/heartbeat.ts";
 import type { ImageSource } from "./image-source.ts";
 import { createRecordKeeper } from "./log/keep-records.ts";
@@ -131,6 +132,7 @@ export function createAgent(options: AgentOptions): Agent {
     clock,
     telemetry,
   });
+  const drive = createDriveWatch({ ...options, stopped: stopped.signal, onChange: () => link.hurry() });
   const { logFiles } = runtime;
   const logs = createLogCourier({
     ...options,
@@ -162,6 +164,7 @@ export function createAgent(options: AgentOptions): Agent {
     newInstanceId: options.newInstanceId,
     scrubIntervalMs: options.scrubIntervalMs ?? DEFAULT_SCRUB_INTERVAL_MS,
     launches,
+    drive,
     vmTelemetry: createVmTelemetry(telemetry, nodeId),
   };
   const vms = createAssignedVms(environment);
@@ -173,7 +176,8 @@ export function createAgent(options: AgentOptions): Agent {
     clock,
   });
   usage.onReading(({ vm, guest }) => guest && vms.get(vm.vmId)?.guestSignals.reportSystem(guest));
-  const link = createControlLink(options, launches, vms, stopped.signal, (event) => {
+  const registration = (): NodeRegistration => ({ ...options.registration(), driveFault: drive.fault });
+  const link = createControlLink({ ...options, registration }, launches, vms, stopped.signal, (event) => {
     vms.follow(event);
     logs.follow(event);
   });
@@ -183,6 +187,7 @@ export function createAgent(options: AgentOptions): Agent {
     async start(signal) {
       const runningGuests = await vms.recover();
       signal?.throwIfAborted();
+      drive.start();
       await link.start(runningGuests, signal);
     },
     prepareForHostShutdown: ({ timeoutMs }) =>
@@ -291,6 +296,7 @@ function createControlLink(
       await unlessAborted(firstSnapshot.promise, signal);
     },
     stop: () => Promise.all([watching.stop(), heartbeats.stop()]),
+    hurry: () => heartbeats.hurry(),
     lastHeartbeat: () => heartbeats.last,
   };
 }

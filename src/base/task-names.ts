@@ -14,6 +14,7 @@ export type TaskName =
   | "disk_copy"
   | "disk_scrub"
   | "disk_space"
+  | "drive_probe"
   | "edge_traffic"
   | "egress_rules"
   | "election"

@@ -8,6 +8,7 @@
 import { existsSync } from "node:fs";
 import { mkdir, readdir, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
+import { PROBE_FILE_NAME } from "#disks/qemu/probe-drive.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { Config } from "#config/config.ts";
 import { toStorageError } from "#process/storage-error.ts";
@@ -72,8 +73,8 @@ function refuseOnlyServer(dataDir: string): void {
 
 async function refuseVms(dataDir: string): Promise<void> {
   const vmsDir = join(dataDir, "vms");
-  const vms = existsSync(vmsDir) ? (await readdir(vmsDir)).filter((name) => name !== "lost+found") : [];
-  if (vms.length === 0) return;
+  const names = existsSync(vmsDir) ? await readdir(vmsDir) : [];
+  if (names.every((name) => name === "lost+found" || name === PROBE_FILE_NAME)) return;
   throw new BlixardError("DATA_DIRECTORY_UNUSABLE", `the node in ${dataDir} has VMs, which no other cluster knows`, {
     hint: "Let the other machines join this node instead, or set node.data_dir to an empty directory.",
   });

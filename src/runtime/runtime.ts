@@ -152,6 +152,10 @@ export interface Runtime {
    * @param when `start`: a guest is about to start from it, so the check may take longer, and ends all writes
    */
   checkCopy(vmId: string, when: "idle" | "start", onlyDisks?: readonly string[]): Promise<string | undefined>;
+  /** Returns what is wrong with the files of these disks of the VM, which must have no machine, or undefined. */
+  checkDisks(vmId: string, disks: readonly string[]): Promise<string | undefined>;
+  /** Writes a little to the drive that has the disks, and syncs it. Resolves with the error, and not while it hangs. */
+  probeDrive(): Promise<DriveError | undefined>;
   /** Works like `MachineDiskCopy.atRest`, also for a guest that an earlier daemon has seen end. */
   readCopyAtRest(vmId: string): Promise<CopyAtRest | undefined>;
   readonly diskSets: DiskSets;
@@ -424,13 +428,18 @@ export interface GuestNotice {
   readonly failure?: string;
 }
 
-/** A write to a disk that failed on the host. */
-export interface DiskFault {
+export interface DriveError {
   readonly reason: "disk_full" | "disk_error";
-  /** Name of the disk in the VM's spec, or "root". */
-  readonly disk: string;
   /** Message of the operating system. */
   readonly message: string;
+}
+
+/** A guest's request to a disk has failed on the host. */
+export interface DiskFault extends DriveError {
+  /** Name of the disk in the VM's spec, or "root". */
+  readonly disk: string;
+  /** Default: it was a write or a flush. */
+  readonly isRead?: boolean;
 }
 
 /** Times of boot marks (`init`, `modules`, `network`, `agent`) in seconds since the guest's kernel started. */

@@ -24,13 +24,14 @@ export function isUp({ state }: Node): boolean {
 
 export function healthOf(node: Node): "good" | "limited" | "lost" {
   if (node.state === NodeState.DOWN) return "lost";
-  return isUp(node) && node.schedulable && !node.lacksKvm && !node.hasFullDisk ? "good" : "limited";
+  const hasGoodDrive = !node.hasFullDisk && node.driveFault === undefined;
+  return isUp(node) && node.schedulable && !node.lacksKvm && hasGoodDrive ? "good" : "limited";
 }
 
 /** Explains why the node is down, or else why it runs guests as it does. */
 export function whyInState(node: Node): string {
   const etcd = node.etcdProblem && `it cannot become a server: ${node.etcdProblem}`;
-  const disk = node.hasFullDisk ? "the disk of its data directory is full" : "";
+  const disk = node.hasFullDisk ? "the disk of its data directory is full" : driveText(node);
   if (isUp(node))
     return [disk, etcd, node.acceleratorReason, node.missingLimits].filter((text) => text !== "").join("; ");
   if (node.state === NodeState.STOPPED) return "its daemon was stopped, and is expected back within a minute";
@@ -40,13 +41,19 @@ export function whyInState(node: Node): string {
   return node.removed ? "" : `it does not respond; see \`blixard explain node ${node.id}\``;
 }
 
+function driveText({ driveFault }: Node): string {
+  if (driveFault === undefined) return "";
+  return `its drive is ${driveFault.kind} (${driveFault.message}), so it gets no new disks`;
+}
+
 export function runsUnder({ driver, accelerator, lacksKvm }: Node): string {
   return `${driver} ${accelerator}${lacksKvm ? ", KVM does not work" : ""}`.trim();
 }
 
 export function nodeState(node: Node): string {
   const word = node.isDaemonSilent ? "daemon down" : enumText(NodeState, node.state) || "unknown";
-  const state = `${word}${node.hasFullDisk ? ", disk full" : ""}`;
+  const drive = node.driveFault === undefined ? "" : `, drive ${node.driveFault.kind}`;
+  const state = `${word}${node.hasFullDisk ? ", disk full" : drive}`;
   if (node.removed) return `${state}, removed`;
   if (node.draining) return `${state}, draining`;
   return node.schedulable || node.state === NodeState.JOINING ? state : `${state}, cordoned`;

@@ -1,6 +1,7 @@
 /** Maps what a node registers, and the lease that it gets, to their messages. */
 import { LeaseGrantSchema } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
 import {
+  DriveFaultSchema,
   MetricsEndpointSchema,
   NodeResourcesSchema,
   type Processor as ProcessorMessage,
@@ -16,6 +17,7 @@ import {
   TunnelRecordSchema,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
 import type { ServerPart } from "#model/cluster/consensus.ts";
+import { type DriveFault, driveFaultKinds } from "#model/cluster/drive-fault.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import type { MetricsEndpoint, NodeGuestLease, NodeRegistration, NodeResources } from "#model/cluster/node.ts";
 import type { OwnPorts } from "#model/cluster/own-ports.ts";
@@ -62,6 +64,8 @@ const nodeRecordMapping = mapModel<NodeRegistration & RetiredFields>().to(NodeRe
   accelerator: orElse(acceleratorCodec, "none"),
   processor: { ...processorMapping, fromWire: readSharedProcessor },
   missingLimits: omitEmpty(),
+  // A fault of a newer version keeps new disks away, and moves no VM.
+  driveFault: mapModel<DriveFault>().to(DriveFaultSchema, { kind: orElse(oneOf(driveFaultKinds), "suspect") }),
   apiAddress: orUndefined(),
   metrics: orUndefined(ifKnown(metricsMapping)),
   peerUrl: orUndefined(),

@@ -18,6 +18,7 @@ import { heartbeatTiming, LEASE_TTL_MS } from "#model/cluster/lease-timing.ts";
 import { isFencing, type NodeRegistration } from "#model/cluster/node.ts";
 import { isRemoval } from "#model/cluster/node-removal.ts";
 import { atMost, NOT_NEEDED, pause, retryWhile, succeeds, unlessAborted, untilNextIntervalMs } from "#base/waiting.ts";
+import { createWakeSignal } from "#base/wake-signal.ts";
 import type { Logger, Telemetry } from "#telemetry/port.ts";
 import type { ControlPlane, Heartbeat } from "../control-plane.ts";
 import { createNodeLeaseKeeper, type FenceRule, NO_FENCE, type NodeLeaseOptions } from "./node-lease.ts";
@@ -50,6 +51,8 @@ export interface Heartbeats {
    * @throws BlixardError if the node is refused; the reason of `signal`
    */
   start(signal?: AbortSignal): Promise<void>;
+  /** The registration has changed, and the cluster must not wait for the next heartbeat to hear of it. */
+  hurry(): void;
   /** Last confirmed heartbeat. */
   readonly last: Heartbeat | undefined;
   /** Requests a longer lease, so that guests survive a restart of the daemon. */
@@ -139,7 +142,9 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
   }
 
   const warning = "a heartbeat was not confirmed";
-  const loop = telemetry.tasks.repeat({ name: "heartbeat", warning, clock, backoff: heartbeatTiming.retryMs }, pass);
+  const wake = createWakeSignal(clock);
+  const task = { name: "heartbeat", warning, clock, backoff: heartbeatTiming.retryMs, wake } as const;
+  const loop = telemetry.tasks.repeat(task, pass);
 
   async function pass(stopped: AbortSignal): Promise<number> {
     try {
@@ -178,6 +183,7 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
       startMs = clock.monotonicMs();
       loop.start(intervalMs);
     },
+    hurry: () => wake.wake(),
     get last() {
       return last;
     },
@@ -219,6 +225,7 @@ function changingPartOf(registration: NodeRegistration): string {
     missingLimits,
     addresses,
     registration.hasFullDisk,
+    registration.driveFault,
     registration.etcdVersion,
     registration.leaseKey,
   ]);

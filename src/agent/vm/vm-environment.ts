@@ -6,6 +6,7 @@ import type { ControlPlane, PeerNodes } from "../control-plane.ts";
 import type { GuestSignalsEnvironment } from "../guest/guest-signals.ts";
 import type { ImageSource } from "../image-source.ts";
 import type { LogCourier } from "../log/log-courier.ts";
+import type { DriveWatch } from "../node/drive-watch.ts";
 import type { LaunchGate } from "../node/launch-gate.ts";
 import type { NodeServices } from "../node/node-networks.ts";
 import type { StatusReporter } from "../node/status-reporter.ts";
@@ -33,5 +34,6 @@ export interface VmEnvironment extends Pick<GuestSignalsEnvironment, "openGuestE
   /** A VM's disks are compared with their copy at this interval. */
   readonly scrubIntervalMs: number;
   readonly launches: LaunchGate;
+  readonly drive: Omit<DriveWatch, "start">;
   readonly vmTelemetry: VmTelemetry;
 }

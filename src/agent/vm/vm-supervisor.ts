@@ -239,6 +239,8 @@ function createVmState(options: VmSupervisorOptions, stopped: AbortSignal) {
 
   function onMachineEvent(from: Machine, event: MachineEvent): void {
     if (event.kind === "exited") return machineEnded(from, event.exit, event.boot);
+    if (event.kind === "paused") environment.drive.followGuest(vmId, event.fault);
+    if (event.kind === "resumed") environment.drive.followGuest(vmId, undefined);
     observe(machineReported(life.observed, event, { ...momentOf(clock), timeMs: event.timeMs }));
     signals.machineReported(life, event);
   }
@@ -247,6 +249,7 @@ function createVmState(options: VmSupervisorOptions, stopped: AbortSignal) {
   function machineEnded(gone: Machine, exit: VmExit, boot?: GuestBoot): void {
     if (machine !== gone) return;
     machine = undefined;
+    environment.drive.followGuest(vmId, undefined);
     signals.machineChanged(undefined);
     // Its guest never ran here.
     if (life.observed.machine?.phase === "arriving") return observe(arrivalFailed(life.observed));

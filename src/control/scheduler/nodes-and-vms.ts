@@ -8,7 +8,7 @@ import type { PublishedPort } from "#model/vm/vm-network.ts";
 /** Maximum number of stopped VMs to name in a refusal. */
 export const MAXIMUM_NAMED_VMS = 3;
 
-export interface SchedulableNode extends Pick<Node, "tunnel" | "noTunnelReason"> {
+export interface SchedulableNode extends Pick<Node, "tunnel" | "noTunnelReason" | "driveFault"> {
   readonly id: string;
   readonly capacity: NodeResources;
   readonly allocated: NodeResources;

@@ -46,6 +46,7 @@ function nodesOf(view: StoreView): readonly SchedulableNode[] {
       processor,
       tunnel,
       noTunnelReason,
+      driveFault: node.driveFault,
       vmCount,
       allocated: { vcpus, memoryBytes, diskBytes: diskBytes + (volumeBytes.get(id) ?? 0) },
       stopped: { ...stopped, vmNames: (project) => stoppedVmNames(view, id, project) },

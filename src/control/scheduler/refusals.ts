@@ -53,6 +53,8 @@ function describeRefusal({ reason, term = "" }: Refusal, room: Room, vm: Pending
       return "does not answer";
     case "cordoned":
       return "is cordoned";
+    case "drive_fault":
+      return `has a drive that ${term}`;
     case "leaving":
       return "still has earlier files of this VM";
     case "found_disks":

@@ -2,6 +2,7 @@
  * Rates how well each node suits a VM. The results for all nodes are kept for the next VM with the same requirements:
  * placing a VM changes only one node, and a server may place thousands of VMs on a thousand nodes at once.
  */
+import { describeDriveFault } from "#model/cluster/drive-fault.ts";
 import { whyReserved } from "#model/cluster/own-ports.ts";
 import { findLack } from "#model/cluster/processor.ts";
 import { whyNodeCannotJoin } from "#model/cluster/network-support.ts";
@@ -120,6 +121,7 @@ export interface Refusal {
 function findRefusal(room: Room, vm: PendingVm, neighbours: Neighbours): Refusal | undefined {
   if (!room.alive) return { reason: "not_alive" };
   if (room.cordoned) return { reason: "cordoned" };
+  if (room.driveFault !== undefined) return { reason: "drive_fault", term: describeDriveFault(room.driveFault) };
   if (vm.leavingNodeIds.includes(room.id))
     return { reason: vm.foundNodeIds?.includes(room.id) ? "found_disks" : "leaving" };
   const { constraints } = vm.rules;

@@ -10,6 +10,7 @@ import {
   withData,
 } from "#kinds/declared/volume.ts";
 import { projectKind } from "#kinds/declared/project.ts";
+import { isDriveDown } from "#model/cluster/drive-fault.ts";
 import { isGone, type Node } from "#model/cluster/node.ts";
 import {
   changeDiskSets,
@@ -143,6 +144,7 @@ function chooseNodes(
   const others = view
     .nodes()
     .filter((node) => isGoodNode(node) && !node.cordoned && node.apiAddress !== undefined)
+    .filter((node) => node.driveFault === undefined)
     .filter((node) => node.driver === source?.driver)
     .filter((node) => !chosen.includes(node.id) && hasRoom(node))
     .toSorted((left, right) => rankOf(right) - rankOf(left) || roomOf(right) - roomOf(left))
@@ -152,5 +154,5 @@ function chooseNodes(
 }
 
 function isGoodNode(node: Node | undefined): boolean {
-  return node !== undefined && node.alive && !node.draining && !node.removed;
+  return node !== undefined && node.alive && !node.draining && !node.removed && !isDriveDown(node);
 }

@@ -8,7 +8,7 @@ import type { LaunchRequest } from "#runtime/runtime.ts";
 import type { OpenDisk } from "#runtime/simulated/guest.ts";
 import { lastDescriptionOf, ROOT, type VmDirectory } from "./host-files.ts";
 import type { Daemon } from "#runtime/simulated/daemon.ts";
-import { diskMissing } from "#runtime/simulated/host-state.ts";
+import { diskMissing, type Host } from "#runtime/simulated/host-state.ts";
 import { adoptSnapshots } from "./snapshots.ts";
 import { requireVolume } from "./volumes.ts";
 
@@ -45,6 +45,20 @@ export async function ensureDisks(
     await daemon.beforeGrowth(signal);
     directory.files.set(disk.name, files.createFile(disk.sizeBytes));
   }
+}
+
+/** Implements `Runtime.checkDisks`. */
+export function checkDisks(
+  { files, endsWithDaemon }: Host,
+  vmId: string,
+  disks: readonly string[],
+): string | undefined {
+  for (const name of disks) {
+    const file = files.vms.get(vmId)?.files.get(name);
+    if (file === undefined && endsWithDaemon !== true) return `the file of disk ${name} is missing`;
+    if (file?.isCorrupt === true) return `the file of disk ${name} is corrupt`;
+  }
+  return undefined;
 }
 
 /** Prepares the files for a launch. */

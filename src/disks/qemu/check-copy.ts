@@ -11,6 +11,7 @@ import { succeeds } from "#base/waiting.ts";
 import { replaceDurableFile, syncFile } from "#process/durable-file.ts";
 import type { VmDirectory } from "#runtime/qemu/host/vm-directory.ts";
 import { runQemuImg, type VmFiles } from "./confined-qemu-img.ts";
+import { driveErrorOf } from "./probe-drive.ts";
 import { diskFileName, QCOW2_MAGIC } from "./vm-disks.ts";
 
 export interface FileIdentity {
@@ -77,14 +78,40 @@ export async function checkCopy(directory: VmDirectory, onlyDisks?: readonly str
  */
 export async function checkTables(files: VmFiles, onlyDisks?: readonly string[]): Promise<string | undefined> {
   const check = async ({ name }: CopyFile): Promise<string | undefined> => {
-    const { code, stderr } = await runQemuImg(files, ["check", "-q", "-U"], name);
-    const path = join(files.directory.guest, name);
-    if (code === CORRUPT) return `${path} is corrupt`;
-    return stderr.includes("Could not open") ? `${path} cannot be opened as a disk` : undefined;
+    const damage = await findTableDamage(files, name);
+    return damage && `${join(files.directory.guest, name)} ${damage}`;
   };
   // A failover waits for this, so all disks are checked at the same time.
   const damages = await Promise.all(select((await readRecord(files.directory)) ?? [], onlyDisks).map(check));
   return damages.find((damage) => damage !== undefined);
+}
+
+/** Implements `Runtime.checkDisks`. @throws as `runQemuImg` */
+export async function checkDisks(files: VmFiles, disks: readonly string[]): Promise<string | undefined> {
+  const check = async (disk: string): Promise<string | undefined> => {
+    const name = diskFileName(disk);
+    const damage = (await whyNotWritable(join(files.directory.guest, name))) ?? (await findTableDamage(files, name));
+    return damage && `the file of disk ${disk} ${damage}`;
+  };
+  return (await Promise.all(disks.map(check))).find((damage) => damage !== undefined);
+}
+
+/** The check of the tables only reads, and so passes for a file that the hypervisor could not open. */
+async function whyNotWritable(path: string): Promise<string | undefined> {
+  try {
+    await (await open(path, "r+")).close();
+    return undefined;
+  } catch (error) {
+    if (systemCodeOf(error) === "ENOENT") return "is missing";
+    const { message } = driveErrorOf(error) ?? {};
+    return message && `cannot be opened (${message})`;
+  }
+}
+
+async function findTableDamage(files: VmFiles, name: string): Promise<string | undefined> {
+  const { code, stderr } = await runQemuImg(files, ["check", "-q", "-U"], name);
+  if (code === CORRUPT) return "is corrupt";
+  return stderr.includes("Could not open") ? "cannot be opened as a disk" : undefined;
 }
 
 function select(files: readonly CopyFile[], onlyDisks: readonly string[] | undefined): readonly CopyFile[] {

@@ -93,7 +93,7 @@ export const attributes = {
   "blixard.guest.replaced_boot": { type: "double", brief: "Seconds that the boot of a template's guest took. The guest continues from the template instead." },
   "blixard.guest.clock_offset": { type: "double", brief: "Offset in seconds between the guest's clock and the host's clock, which is added to the guest's timestamps." },
   "blixard.scheduler.outcome": { type: "string", brief: "Result of the placement.", values: ["placed","pending","conflict"] },
-  "blixard.scheduler.refusal": { type: "string", brief: "Reason why no node was suitable.", values: ["no_nodes","not_alive","cordoned","insufficient_vcpus","insufficient_memory","insufficient_disk","too_many_vms","leaving","found_disks","constraint","affinity","anti_affinity","port_taken","missing_address","processor","no_network"] },
+  "blixard.scheduler.refusal": { type: "string", brief: "Reason why no node was suitable.", values: ["no_nodes","not_alive","cordoned","drive_fault","insufficient_vcpus","insufficient_memory","insufficient_disk","too_many_vms","leaving","found_disks","constraint","affinity","anti_affinity","port_taken","missing_address","processor","no_network"] },
   "blixard.scheduler.candidate_count": { type: "int", brief: "Number of nodes that the scheduler considered." },
   "blixard.scheduler.attempt": { type: "int", brief: "Number of the attempt, starting with 1." },
   "blixard.scheduler.reconciler": { type: "string", brief: "Name of a control loop." },

@@ -1,6 +1,7 @@
 /** A node, for the scheduler and the API. */
 import type { RouteListener, TunnelEndpoint } from "../network/network.ts";
 import type { Accelerator, RuntimeDriver } from "../vm/vm.ts";
+import type { DriveFault } from "./drive-fault.ts";
 import type { NodeVerdict } from "./node-verdict.ts";
 import type { Processor } from "./processor.ts";
 import type { OwnPorts } from "./own-ports.ts";
@@ -60,6 +61,8 @@ export interface NodeRegistration {
   readonly missingLimits?: string | undefined;
   /** The file system of its data directory is full. */
   readonly hasFullDisk?: boolean | undefined;
+  /** Absent: the drive with the disks of its VMs is well. */
+  readonly driveFault?: DriveFault | undefined;
   readonly hypervisorVersion: string;
   /** Absent: unknown. The node still refuses guests that it cannot run. */
   readonly processor?: Processor | undefined;

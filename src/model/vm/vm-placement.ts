@@ -163,6 +163,8 @@ export interface VmMove {
   readonly trace: TraceContext | undefined;
   /** It is absent if the cluster decided on the move. */
   readonly caller?: string | undefined;
+  /** The VM has left because its node reported this about its drive or its files. */
+  readonly error?: string | undefined;
 }
 
 export interface PlacementRefusal {
@@ -175,6 +177,7 @@ export const placementRefusalReasons = [
   "no_nodes",
   "not_alive",
   "cordoned",
+  "drive_fault",
   "insufficient_vcpus",
   "insufficient_memory",
   "insufficient_disk",

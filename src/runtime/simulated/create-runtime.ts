@@ -15,6 +15,7 @@ import { createCopyFiles } from "#disks/protocol/copy-files.ts";
 import { readCopyAtRest } from "#disks/protocol/sender-state.ts";
 import { GuestEndedError } from "#disks/protocol/volumes.ts";
 import { createDiskSets, removeDirectory } from "#disks/memory/disk-sets.ts";
+import { checkDisks } from "#disks/memory/vm-disks.ts";
 import { ROOT } from "#disks/memory/host-files.ts";
 import type { Daemon } from "./daemon.ts";
 import { endUse } from "./host-state.ts";
@@ -67,6 +68,8 @@ export function createRuntime(daemon: Daemon): Runtime {
     endCopyServers: (vmId) => copies.end(vmId),
     closeCopy: copies.close,
     checkCopy: copies.check,
+    checkDisks: (vmId, disks) => daemon.wait("call").then(() => checkDisks(host, vmId, disks)),
+    probeDrive: () => host.drive.awaitTurn(daemon.clock).then(() => host.drive.writeError),
     readCopyAtRest: (vmId) => readCopyAtRest(createSenderFiles(daemon, vmId)),
     diskSets: createDiskSets(daemon, (vmId) => daemon.withoutReading(vmId, "a move", () => copies.end(vmId))),
     backups: createBackups(daemon, inOrder),

@@ -3,7 +3,8 @@ import { BlixardError } from "#base/errors.ts";
 import type { NodeLease } from "#model/cluster/guest-lease.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { MemoryLogFiles } from "../log-files.ts";
-import { type Drive, NO_SPACE, type WriteError } from "#disks/memory/drive.ts";
+import type { DriveError } from "../runtime.ts";
+import { type Drive, NO_SPACE } from "#disks/memory/drive.ts";
 import type { DiskFile, HostFiles } from "#disks/memory/host-files.ts";
 import type { SimulatedGuardian } from "./simulated-guardian.ts";
 import type { HostEvent, ServedFile, SimulatedGuest, SimulatedHostOptions } from "./simulated-host.ts";
@@ -56,7 +57,7 @@ export function endUse({ uses, files }: Host, vmId: string, reason: string): voi
 }
 
 /** Returns the error of a write that needs space. */
-export function findWriteError({ drive, happens }: Host): WriteError | undefined {
+export function findWriteError({ drive, happens }: Host): DriveError | undefined {
   return drive.writeError ?? (happens("disk_is_full") ? NO_SPACE : undefined);
 }
 

@@ -10,7 +10,7 @@ import type { PartDestination, PartSource } from "#model/backup/archive.ts";
 import type { GuestFreeze } from "#model/cluster/guest-lease.ts";
 import type { VmExitCause } from "#model/vm/vm-exit.ts";
 import type { MemoryLogFiles } from "../log-files.ts";
-import type { DiskFault, GuestNotice, LaunchRequest, Runtime } from "../runtime.ts";
+import type { DiskFault, DriveError, GuestNotice, LaunchRequest, Runtime } from "../runtime.ts";
 import type { Tasks } from "#base/tasks.ts";
 import type { DiskUse } from "#disks/rules/volume-growth.ts";
 
@@ -134,7 +134,7 @@ export interface ServedFile {
   /** A client connects. The result disconnects it, and the server ends with the last one. */
   connect(): () => void;
   /** Writes and syncs a block. Returns the error of the drive, if it refuses. */
-  write(write: { readonly index: number; readonly block: Block }): Omit<DiskFault, "disk"> | undefined;
+  write(write: { readonly index: number; readonly block: Block }): DriveError | undefined;
 }
 
 /** A block of a simulated disk. */

@@ -60,6 +60,7 @@ import {
 import type { RecordCodec } from "./record-codec.ts";
 import fc from "fast-check";
 import * as schemas from "#gen/store/blixard/store/v1/records_pb.ts";
+import { driveFaultKinds } from "#model/cluster/drive-fault.ts";
 import { diskSetStates } from "#disks/rules/disk-set.ts";
 import { nodeVerdicts } from "#model/cluster/node-verdict.ts";
 import { livenessStates } from "#model/liveness/liveness.ts";
@@ -90,6 +91,7 @@ const limited: Readonly<Record<string, fc.Arbitrary<unknown>>> = {
   "DiskSet.state": fc.constantFrom(...diskSetStates),
   "DiskSetReportRecord.state": fc.constantFrom("active", "idle", "missing"),
   "DiskVolumeRecord.state": fc.constantFrom(...diskVolumeStates),
+  "DriveFault.kind": fc.constantFrom(...driveFaultKinds),
   "EffectiveSpecRecord.spec": encodedSpec,
   "FormerNetworkRecord.network": specMessage.map(({ network }) => network),
   "JudgementRecord.verdict": fc.constantFrom(...nodeVerdicts),

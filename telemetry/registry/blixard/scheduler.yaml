@@ -20,6 +20,7 @@ groups:
             - { id: no_nodes, value: no_nodes, brief: "`no_nodes`.", stability: development }
             - { id: not_alive, value: not_alive, brief: "`not_alive`.", stability: development }
             - { id: cordoned, value: cordoned, brief: "`cordoned`.", stability: development }
+            - { id: drive_fault, value: drive_fault, brief: "`drive_fault`.", stability: development }
             - { id: insufficient_vcpus, value: insufficient_vcpus, brief: "`insufficient_vcpus`.", stability: development }
             - { id: insufficient_memory, value: insufficient_memory, brief: "`insufficient_memory`.", stability: development }
             - { id: insufficient_disk, value: insufficient_disk, brief: "`insufficient_disk`.", stability: development }

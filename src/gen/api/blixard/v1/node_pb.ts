@@ -15,7 +15,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/node.proto.
  */
 export const file_blixard_v1_node: GenFile = /*@__PURE__*/
-  fileDesc("ChVibGl4YXJkL3YxL25vZGUucHJvdG8SCmJsaXhhcmQudjEimwcKBE5vZGUSCgoCaWQYASABKAkSJAoFc3RhdGUYAiABKA4yFS5ibGl4YXJkLnYxLk5vZGVTdGF0ZRITCgtzY2hlZHVsYWJsZRgDIAEoCBIrCghjYXBhY2l0eRgEIAEoCzIZLmJsaXhhcmQudjEuTm9kZVJlc291cmNlcxIsCglhbGxvY2F0ZWQYBSABKAsyGS5ibGl4YXJkLnYxLk5vZGVSZXNvdXJjZXMSDwoHdmVyc2lvbhgGIAEoCRIOCgZkcml2ZXIYByABKAkSEwoLYWNjZWxlcmF0b3IYCCABKAkSGgoSYWNjZWxlcmF0b3JfcmVhc29uGAkgASgJEhoKEmh5cGVydmlzb3JfdmVyc2lvbhgKIAEoCRIuCgpzdGFydF90aW1lGAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZzZXJ2ZXIYDCABKAgSEAoIdm1fY291bnQYDSABKA0SGQoRcmVzZXJ2ZWRfdm1fY291bnQYLyABKA0SLAoHbWV0cmljcxgOIAEoCzIbLmJsaXhhcmQudjEuTWV0cmljc0VuZHBvaW50EjcKFGFsbG9jYXRlZF90b19zdG9wcGVkGA8gASgLMhkuYmxpeGFyZC52MS5Ob2RlUmVzb3VyY2VzEhgKEHN0b3BwZWRfdm1fY291bnQYECABKA0SLAoGbGFiZWxzGBEgAygLMhwuYmxpeGFyZC52MS5Ob2RlLkxhYmVsc0VudHJ5EhAKCGRyYWluaW5nGBIgASgIEg8KB3JlbW92ZWQYEyABKAgSMgoPcm91bmRfdHJpcF90aW1lGBQgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEi8KDGNsb2NrX29mZnNldBgVIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIRCglsYWNrc19rdm0YFiABKAgSKAoJcHJvY2Vzc29yGBcgASgLMhUuYmxpeGFyZC52MS5Qcm9jZXNzb3ISFgoObWlzc2luZ19saW1pdHMYKCABKAkSFAoMbmV2ZXJfc2VydmVyGC0gASgIEhQKDGV0Y2RfcHJvYmxlbRguIAEoCRIVCg1oYXNfZnVsbF9kaXNrGDIgASgIEhgKEGlzX2RhZW1vbl9zaWxlbnQYMyABKAgaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKFAQoJUHJvY2Vzc29yEg4KBnZlbmRvchgBIAEoCRIQCghmZWF0dXJlcxgCIAMoCRIqCgZtb2RlbHMYAyADKAsyGi5ibGl4YXJkLnYxLlByb2Nlc3Nvck1vZGVsEhkKDGFkZHJlc3NfYml0cxgEIAEoDUgAiAEBQg8KDV9hZGRyZXNzX2JpdHMiUAoOUHJvY2Vzc29yTW9kZWwSDAoEbmFtZRgBIAEoCRIPCgdhbGlhc2VzGAIgAygJEg8KB21pc3NpbmcYAyADKAkSDgoGZXh0cmFzGAQgAygJIl8KD01ldHJpY3NFbmRwb2ludBIPCgdhZGRyZXNzGAEgASgJEg4KBnNjaGVtZRgCIAEoCRIMCgRwYXRoGAMgASgJEgsKA2pvYhgEIAEoCRIQCghpbnN0YW5jZRgFIAEoCSJICg1Ob2RlUmVzb3VyY2VzEg0KBXZjcHVzGAEgASgNEhQKDG1lbW9yeV9ieXRlcxgCIAEoBBISCgpkaXNrX2J5dGVzGAMgASgEIh4KDkdldE5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkieAoPR2V0Tm9kZVJlc3BvbnNlEh4KBG5vZGUYASABKAsyEC5ibGl4YXJkLnYxLk5vZGUSLgoNZmFpbGluZ190YXNrcxgCIAMoCzIXLmJsaXhhcmQudjEuRmFpbGluZ1Rhc2sSFQoNdGFza3NfdW5rbm93bhgDIAEoCCLQAQoLRmFpbGluZ1Rhc2sSDAoEbmFtZRgBIAEoCRIPCgdzdWJqZWN0GAIgASgJEg0KBXZtX2lkGAMgASgJEhAKCGZhaWx1cmVzGAQgASgNEhIKCmVycm9yX2NvZGUYBSABKAkSDQoFZXJyb3IYBiABKAkSLgoKZXJyb3JfdGltZRgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKcmV0cnlfdGltZRgIIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiEgoQTGlzdE5vZGVzUmVxdWVzdCI0ChFMaXN0Tm9kZXNSZXNwb25zZRIfCgVub2RlcxgBIAMoCzIQLmJsaXhhcmQudjEuTm9kZSI3ChFDb3Jkb25Ob2RlUmVxdWVzdBIMCgRub2RlGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSI0ChJDb3Jkb25Ob2RlUmVzcG9uc2USHgoEbm9kZRgBIAEoCzIQLmJsaXhhcmQudjEuTm9kZSI5ChNVbmNvcmRvbk5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJIjYKFFVuY29yZG9uTm9kZVJlc3BvbnNlEh4KBG5vZGUYASABKAsyEC5ibGl4YXJkLnYxLk5vZGUiNgoQRHJhaW5Ob2RlUmVxdWVzdBIMCgRub2RlGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSIzChFEcmFpbk5vZGVSZXNwb25zZRIeCgRub2RlGAEgASgLMhAuYmxpeGFyZC52MS5Ob2RlIh8KD0dldERyYWluUmVxdWVzdBIMCgRub2RlGAEgASgJIoMBChBHZXREcmFpblJlc3BvbnNlEiQKA3ZtcxgBIAMoCzIXLmJsaXhhcmQudjEuUmVtYWluaW5nVm0SKQoKc3dpdGNoX29mZhgCIAEoCzIVLmJsaXhhcmQudjEuU3dpdGNoT2ZmEh4KBG5vZGUYAyABKAsyEC5ibGl4YXJkLnYxLk5vZGUiXQoJU3dpdGNoT2ZmEgwKBHNhZmUYASABKAgSMAoJb2JzdGFjbGVzGAIgAygLMh0uYmxpeGFyZC52MS5Td2l0Y2hPZmZPYnN0YWNsZRIQCgh3YXJuaW5ncxgDIAMoCSJVChFTd2l0Y2hPZmZPYnN0YWNsZRIOCgZyZWFzb24YASABKAkSDwoHbWVzc2FnZRgCIAEoCRIMCgRoaW50GAMgASgJEhEKCXRlbXBvcmFyeRgEIAEoCCJyCgtSZW1haW5pbmdWbRIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBXN0YXlzGAMgASgIEhAKCHJlZnVzYWxzGAQgAygJEg8KB2ZhaWx1cmUYBSABKAkSFwoPZmFpbGVkX2F0dGVtcHRzGAYgASgNIiMKE0RpYWdub3NlTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCSJ9ChREaWFnbm9zZU5vZGVSZXNwb25zZRIvCgtob3N0X2NoZWNrcxgBIAMoCzIaLmJsaXhhcmQudjEuVGVsZW1ldHJ5Q2hlY2sSNAoQdGVsZW1ldHJ5X2NoZWNrcxgCIAMoCzIaLmJsaXhhcmQudjEuVGVsZW1ldHJ5Q2hlY2siVgoRUmVtb3ZlTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCRIUCgxvcGVyYXRpb25faWQYAiABKAkSDQoFZm9yY2UYAyABKAgSDgoGcmV2b2tlGAQgASgIIkgKElJlbW92ZU5vZGVSZXNwb25zZRIeCgRub2RlGAEgASgLMhAuYmxpeGFyZC52MS5Ob2RlEhIKCndhc19zZXJ2ZXIYAiABKAgqggEKCU5vZGVTdGF0ZRIaChZOT0RFX1NUQVRFX1VOU1BFQ0lGSUVEEAASFAoQTk9ERV9TVEFURV9SRUFEWRABEhMKD05PREVfU1RBVEVfRE9XThACEhYKEk5PREVfU1RBVEVfU1RPUFBFRBADEhYKEk5PREVfU1RBVEVfSk9JTklORxAEMsYFCgtOb2RlU2VydmljZRJOCgdHZXROb2RlEhouYmxpeGFyZC52MS5HZXROb2RlUmVxdWVzdBobLmJsaXhhcmQudjEuR2V0Tm9kZVJlc3BvbnNlIgr6yhgGCAIoA1ABElQKCUxpc3ROb2RlcxIcLmJsaXhhcmQudjEuTGlzdE5vZGVzUmVxdWVzdBodLmJsaXhhcmQudjEuTGlzdE5vZGVzUmVzcG9uc2UiCvrKGAYIAigDUAESVwoKQ29yZG9uTm9kZRIdLmJsaXhhcmQudjEuQ29yZG9uTm9kZVJlcXVlc3QaHi5ibGl4YXJkLnYxLkNvcmRvbk5vZGVSZXNwb25zZSIK+soYBggEEAEoAxJdCgxVbmNvcmRvbk5vZGUSHy5ibGl4YXJkLnYxLlVuY29yZG9uTm9kZVJlcXVlc3QaIC5ibGl4YXJkLnYxLlVuY29yZG9uTm9kZVJlc3BvbnNlIgr6yhgGCAQQASgDElQKCURyYWluTm9kZRIcLmJsaXhhcmQudjEuRHJhaW5Ob2RlUmVxdWVzdBodLmJsaXhhcmQudjEuRHJhaW5Ob2RlUmVzcG9uc2UiCvrKGAYIBBABKAMSTwoIR2V0RHJhaW4SGy5ibGl4YXJkLnYxLkdldERyYWluUmVxdWVzdBocLmJsaXhhcmQudjEuR2V0RHJhaW5SZXNwb25zZSII+soYBAgCKAMSWwoMRGlhZ25vc2VOb2RlEh8uYmxpeGFyZC52MS5EaWFnbm9zZU5vZGVSZXF1ZXN0GiAuYmxpeGFyZC52MS5EaWFnbm9zZU5vZGVSZXNwb25zZSII+soYBAgEIAESVQoKUmVtb3ZlTm9kZRIdLmJsaXhhcmQudjEuUmVtb3ZlTm9kZVJlcXVlc3QaHi5ibGl4YXJkLnYxLlJlbW92ZU5vZGVSZXNwb25zZSII+soYBAgEEAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_blixard_v1_telemetry, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChVibGl4YXJkL3YxL25vZGUucHJvdG8SCmJsaXhhcmQudjEiyAcKBE5vZGUSCgoCaWQYASABKAkSJAoFc3RhdGUYAiABKA4yFS5ibGl4YXJkLnYxLk5vZGVTdGF0ZRITCgtzY2hlZHVsYWJsZRgDIAEoCBIrCghjYXBhY2l0eRgEIAEoCzIZLmJsaXhhcmQudjEuTm9kZVJlc291cmNlcxIsCglhbGxvY2F0ZWQYBSABKAsyGS5ibGl4YXJkLnYxLk5vZGVSZXNvdXJjZXMSDwoHdmVyc2lvbhgGIAEoCRIOCgZkcml2ZXIYByABKAkSEwoLYWNjZWxlcmF0b3IYCCABKAkSGgoSYWNjZWxlcmF0b3JfcmVhc29uGAkgASgJEhoKEmh5cGVydmlzb3JfdmVyc2lvbhgKIAEoCRIuCgpzdGFydF90aW1lGAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZzZXJ2ZXIYDCABKAgSEAoIdm1fY291bnQYDSABKA0SGQoRcmVzZXJ2ZWRfdm1fY291bnQYLyABKA0SLAoHbWV0cmljcxgOIAEoCzIbLmJsaXhhcmQudjEuTWV0cmljc0VuZHBvaW50EjcKFGFsbG9jYXRlZF90b19zdG9wcGVkGA8gASgLMhkuYmxpeGFyZC52MS5Ob2RlUmVzb3VyY2VzEhgKEHN0b3BwZWRfdm1fY291bnQYECABKA0SLAoGbGFiZWxzGBEgAygLMhwuYmxpeGFyZC52MS5Ob2RlLkxhYmVsc0VudHJ5EhAKCGRyYWluaW5nGBIgASgIEg8KB3JlbW92ZWQYEyABKAgSMgoPcm91bmRfdHJpcF90aW1lGBQgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEi8KDGNsb2NrX29mZnNldBgVIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIRCglsYWNrc19rdm0YFiABKAgSKAoJcHJvY2Vzc29yGBcgASgLMhUuYmxpeGFyZC52MS5Qcm9jZXNzb3ISFgoObWlzc2luZ19saW1pdHMYKCABKAkSFAoMbmV2ZXJfc2VydmVyGC0gASgIEhQKDGV0Y2RfcHJvYmxlbRguIAEoCRIVCg1oYXNfZnVsbF9kaXNrGDIgASgIEhgKEGlzX2RhZW1vbl9zaWxlbnQYMyABKAgSKwoLZHJpdmVfZmF1bHQYKSABKAsyFi5ibGl4YXJkLnYxLkRyaXZlRmF1bHQaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASIrCgpEcml2ZUZhdWx0EgwKBGtpbmQYASABKAkSDwoHbWVzc2FnZRgCIAEoCSKFAQoJUHJvY2Vzc29yEg4KBnZlbmRvchgBIAEoCRIQCghmZWF0dXJlcxgCIAMoCRIqCgZtb2RlbHMYAyADKAsyGi5ibGl4YXJkLnYxLlByb2Nlc3Nvck1vZGVsEhkKDGFkZHJlc3NfYml0cxgEIAEoDUgAiAEBQg8KDV9hZGRyZXNzX2JpdHMiUAoOUHJvY2Vzc29yTW9kZWwSDAoEbmFtZRgBIAEoCRIPCgdhbGlhc2VzGAIgAygJEg8KB21pc3NpbmcYAyADKAkSDgoGZXh0cmFzGAQgAygJIl8KD01ldHJpY3NFbmRwb2ludBIPCgdhZGRyZXNzGAEgASgJEg4KBnNjaGVtZRgCIAEoCRIMCgRwYXRoGAMgASgJEgsKA2pvYhgEIAEoCRIQCghpbnN0YW5jZRgFIAEoCSJICg1Ob2RlUmVzb3VyY2VzEg0KBXZjcHVzGAEgASgNEhQKDG1lbW9yeV9ieXRlcxgCIAEoBBISCgpkaXNrX2J5dGVzGAMgASgEIh4KDkdldE5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkieAoPR2V0Tm9kZVJlc3BvbnNlEh4KBG5vZGUYASABKAsyEC5ibGl4YXJkLnYxLk5vZGUSLgoNZmFpbGluZ190YXNrcxgCIAMoCzIXLmJsaXhhcmQudjEuRmFpbGluZ1Rhc2sSFQoNdGFza3NfdW5rbm93bhgDIAEoCCLQAQoLRmFpbGluZ1Rhc2sSDAoEbmFtZRgBIAEoCRIPCgdzdWJqZWN0GAIgASgJEg0KBXZtX2lkGAMgASgJEhAKCGZhaWx1cmVzGAQgASgNEhIKCmVycm9yX2NvZGUYBSABKAkSDQoFZXJyb3IYBiABKAkSLgoKZXJyb3JfdGltZRgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKcmV0cnlfdGltZRgIIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiEgoQTGlzdE5vZGVzUmVxdWVzdCI0ChFMaXN0Tm9kZXNSZXNwb25zZRIfCgVub2RlcxgBIAMoCzIQLmJsaXhhcmQudjEuTm9kZSI3ChFDb3Jkb25Ob2RlUmVxdWVzdBIMCgRub2RlGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSI0ChJDb3Jkb25Ob2RlUmVzcG9uc2USHgoEbm9kZRgBIAEoCzIQLmJsaXhhcmQudjEuTm9kZSI5ChNVbmNvcmRvbk5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJIjYKFFVuY29yZG9uTm9kZVJlc3BvbnNlEh4KBG5vZGUYASABKAsyEC5ibGl4YXJkLnYxLk5vZGUiNgoQRHJhaW5Ob2RlUmVxdWVzdBIMCgRub2RlGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSIzChFEcmFpbk5vZGVSZXNwb25zZRIeCgRub2RlGAEgASgLMhAuYmxpeGFyZC52MS5Ob2RlIh8KD0dldERyYWluUmVxdWVzdBIMCgRub2RlGAEgASgJIoMBChBHZXREcmFpblJlc3BvbnNlEiQKA3ZtcxgBIAMoCzIXLmJsaXhhcmQudjEuUmVtYWluaW5nVm0SKQoKc3dpdGNoX29mZhgCIAEoCzIVLmJsaXhhcmQudjEuU3dpdGNoT2ZmEh4KBG5vZGUYAyABKAsyEC5ibGl4YXJkLnYxLk5vZGUiXQoJU3dpdGNoT2ZmEgwKBHNhZmUYASABKAgSMAoJb2JzdGFjbGVzGAIgAygLMh0uYmxpeGFyZC52MS5Td2l0Y2hPZmZPYnN0YWNsZRIQCgh3YXJuaW5ncxgDIAMoCSJVChFTd2l0Y2hPZmZPYnN0YWNsZRIOCgZyZWFzb24YASABKAkSDwoHbWVzc2FnZRgCIAEoCRIMCgRoaW50GAMgASgJEhEKCXRlbXBvcmFyeRgEIAEoCCJyCgtSZW1haW5pbmdWbRIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBXN0YXlzGAMgASgIEhAKCHJlZnVzYWxzGAQgAygJEg8KB2ZhaWx1cmUYBSABKAkSFwoPZmFpbGVkX2F0dGVtcHRzGAYgASgNIiMKE0RpYWdub3NlTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCSJ9ChREaWFnbm9zZU5vZGVSZXNwb25zZRIvCgtob3N0X2NoZWNrcxgBIAMoCzIaLmJsaXhhcmQudjEuVGVsZW1ldHJ5Q2hlY2sSNAoQdGVsZW1ldHJ5X2NoZWNrcxgCIAMoCzIaLmJsaXhhcmQudjEuVGVsZW1ldHJ5Q2hlY2siVgoRUmVtb3ZlTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCRIUCgxvcGVyYXRpb25faWQYAiABKAkSDQoFZm9yY2UYAyABKAgSDgoGcmV2b2tlGAQgASgIIkgKElJlbW92ZU5vZGVSZXNwb25zZRIeCgRub2RlGAEgASgLMhAuYmxpeGFyZC52MS5Ob2RlEhIKCndhc19zZXJ2ZXIYAiABKAgqggEKCU5vZGVTdGF0ZRIaChZOT0RFX1NUQVRFX1VOU1BFQ0lGSUVEEAASFAoQTk9ERV9TVEFURV9SRUFEWRABEhMKD05PREVfU1RBVEVfRE9XThACEhYKEk5PREVfU1RBVEVfU1RPUFBFRBADEhYKEk5PREVfU1RBVEVfSk9JTklORxAEMsYFCgtOb2RlU2VydmljZRJOCgdHZXROb2RlEhouYmxpeGFyZC52MS5HZXROb2RlUmVxdWVzdBobLmJsaXhhcmQudjEuR2V0Tm9kZVJlc3BvbnNlIgr6yhgGCAIoA1ABElQKCUxpc3ROb2RlcxIcLmJsaXhhcmQudjEuTGlzdE5vZGVzUmVxdWVzdBodLmJsaXhhcmQudjEuTGlzdE5vZGVzUmVzcG9uc2UiCvrKGAYIAigDUAESVwoKQ29yZG9uTm9kZRIdLmJsaXhhcmQudjEuQ29yZG9uTm9kZVJlcXVlc3QaHi5ibGl4YXJkLnYxLkNvcmRvbk5vZGVSZXNwb25zZSIK+soYBggEEAEoAxJdCgxVbmNvcmRvbk5vZGUSHy5ibGl4YXJkLnYxLlVuY29yZG9uTm9kZVJlcXVlc3QaIC5ibGl4YXJkLnYxLlVuY29yZG9uTm9kZVJlc3BvbnNlIgr6yhgGCAQQASgDElQKCURyYWluTm9kZRIcLmJsaXhhcmQudjEuRHJhaW5Ob2RlUmVxdWVzdBodLmJsaXhhcmQudjEuRHJhaW5Ob2RlUmVzcG9uc2UiCvrKGAYIBBABKAMSTwoIR2V0RHJhaW4SGy5ibGl4YXJkLnYxLkdldERyYWluUmVxdWVzdBocLmJsaXhhcmQudjEuR2V0RHJhaW5SZXNwb25zZSII+soYBAgCKAMSWwoMRGlhZ25vc2VOb2RlEh8uYmxpeGFyZC52MS5EaWFnbm9zZU5vZGVSZXF1ZXN0GiAuYmxpeGFyZC52MS5EaWFnbm9zZU5vZGVSZXNwb25zZSII+soYBAgEIAESVQoKUmVtb3ZlTm9kZRIdLmJsaXhhcmQudjEuUmVtb3ZlTm9kZVJlcXVlc3QaHi5ibGl4YXJkLnYxLlJlbW92ZU5vZGVSZXNwb25zZSII+soYBAgEEAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_blixard_v1_telemetry, file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Node
@@ -207,6 +207,13 @@ export type Node = Message<"blixard.v1.Node"> & {
    * @generated from field: bool is_daemon_silent = 51;
    */
   isDaemonSilent: boolean;
+
+  /**
+   * It is absent while the drive with the disks of its VMs is well. Otherwise, the node gets no new VMs and no new copies.
+   *
+   * @generated from field: blixard.v1.DriveFault drive_fault = 41;
+   */
+  driveFault?: DriveFault | undefined;
 };
 
 /**
@@ -215,6 +222,34 @@ export type Node = Message<"blixard.v1.Node"> & {
  */
 export const NodeSchema: GenMessage<Node> = /*@__PURE__*/
   messageDesc(file_blixard_v1_node, 0);
+
+/**
+ * Says what is wrong with the drive on which a node keeps the disks of its VMs.
+ *
+ * @generated from message blixard.v1.DriveFault
+ */
+export type DriveFault = Message<"blixard.v1.DriveFault"> & {
+  /**
+   * "failing", "hanging", "full", "slow", or "suspect": it takes writes again, or only those of one guest fail.
+   *
+   * @generated from field: string kind = 1;
+   */
+  kind: string;
+
+  /**
+   * The error of the operating system, such as "Input/output error", or how the drive behaves.
+   *
+   * @generated from field: string message = 2;
+   */
+  message: string;
+};
+
+/**
+ * Describes the message blixard.v1.DriveFault.
+ * Use `create(DriveFaultSchema)` to create a new message.
+ */
+export const DriveFaultSchema: GenMessage<DriveFault> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_node, 1);
 
 /**
  * Describes the features and models that a node's processor offers to guests.
@@ -256,7 +291,7 @@ export type Processor = Message<"blixard.v1.Processor"> & {
  * Use `create(ProcessorSchema)` to create a new message.
  */
 export const ProcessorSchema: GenMessage<Processor> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 1);
+  messageDesc(file_blixard_v1_node, 2);
 
 /**
  * @generated from message blixard.v1.ProcessorModel
@@ -294,7 +329,7 @@ export type ProcessorModel = Message<"blixard.v1.ProcessorModel"> & {
  * Use `create(ProcessorModelSchema)` to create a new message.
  */
 export const ProcessorModelSchema: GenMessage<ProcessorModel> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 2);
+  messageDesc(file_blixard_v1_node, 3);
 
 /**
  * Address of a node's metrics page, and the labels of its series.
@@ -339,7 +374,7 @@ export type MetricsEndpoint = Message<"blixard.v1.MetricsEndpoint"> & {
  * Use `create(MetricsEndpointSchema)` to create a new message.
  */
 export const MetricsEndpointSchema: GenMessage<MetricsEndpoint> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 3);
+  messageDesc(file_blixard_v1_node, 4);
 
 /**
  * @generated from message blixard.v1.NodeResources
@@ -366,7 +401,7 @@ export type NodeResources = Message<"blixard.v1.NodeResources"> & {
  * Use `create(NodeResourcesSchema)` to create a new message.
  */
 export const NodeResourcesSchema: GenMessage<NodeResources> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 4);
+  messageDesc(file_blixard_v1_node, 5);
 
 /**
  * @generated from message blixard.v1.GetNodeRequest
@@ -383,7 +418,7 @@ export type GetNodeRequest = Message<"blixard.v1.GetNodeRequest"> & {
  * Use `create(GetNodeRequestSchema)` to create a new message.
  */
 export const GetNodeRequestSchema: GenMessage<GetNodeRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 5);
+  messageDesc(file_blixard_v1_node, 6);
 
 /**
  * @generated from message blixard.v1.GetNodeResponse
@@ -414,7 +449,7 @@ export type GetNodeResponse = Message<"blixard.v1.GetNodeResponse"> & {
  * Use `create(GetNodeResponseSchema)` to create a new message.
  */
 export const GetNodeResponseSchema: GenMessage<GetNodeResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 6);
+  messageDesc(file_blixard_v1_node, 7);
 
 /**
  * Background work of a node whose last attempt has failed. Work that is not repeated is listed for 15 minutes.
@@ -483,7 +518,7 @@ export type FailingTask = Message<"blixard.v1.FailingTask"> & {
  * Use `create(FailingTaskSchema)` to create a new message.
  */
 export const FailingTaskSchema: GenMessage<FailingTask> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 7);
+  messageDesc(file_blixard_v1_node, 8);
 
 /**
  * @generated from message blixard.v1.ListNodesRequest
@@ -496,7 +531,7 @@ export type ListNodesRequest = Message<"blixard.v1.ListNodesRequest"> & {
  * Use `create(ListNodesRequestSchema)` to create a new message.
  */
 export const ListNodesRequestSchema: GenMessage<ListNodesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 8);
+  messageDesc(file_blixard_v1_node, 9);
 
 /**
  * @generated from message blixard.v1.ListNodesResponse
@@ -513,7 +548,7 @@ export type ListNodesResponse = Message<"blixard.v1.ListNodesResponse"> & {
  * Use `create(ListNodesResponseSchema)` to create a new message.
  */
 export const ListNodesResponseSchema: GenMessage<ListNodesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 9);
+  messageDesc(file_blixard_v1_node, 10);
 
 /**
  * @generated from message blixard.v1.CordonNodeRequest
@@ -535,7 +570,7 @@ export type CordonNodeRequest = Message<"blixard.v1.CordonNodeRequest"> & {
  * Use `create(CordonNodeRequestSchema)` to create a new message.
  */
 export const CordonNodeRequestSchema: GenMessage<CordonNodeRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 10);
+  messageDesc(file_blixard_v1_node, 11);
 
 /**
  * @generated from message blixard.v1.CordonNodeResponse
@@ -552,7 +587,7 @@ export type CordonNodeResponse = Message<"blixard.v1.CordonNodeResponse"> & {
  * Use `create(CordonNodeResponseSchema)` to create a new message.
  */
 export const CordonNodeResponseSchema: GenMessage<CordonNodeResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 11);
+  messageDesc(file_blixard_v1_node, 12);
 
 /**
  * @generated from message blixard.v1.UncordonNodeRequest
@@ -574,7 +609,7 @@ export type UncordonNodeRequest = Message<"blixard.v1.UncordonNodeRequest"> & {
  * Use `create(UncordonNodeRequestSchema)` to create a new message.
  */
 export const UncordonNodeRequestSchema: GenMessage<UncordonNodeRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 12);
+  messageDesc(file_blixard_v1_node, 13);
 
 /**
  * @generated from message blixard.v1.UncordonNodeResponse
@@ -591,7 +626,7 @@ export type UncordonNodeResponse = Message<"blixard.v1.UncordonNodeResponse"> & 
  * Use `create(UncordonNodeResponseSchema)` to create a new message.
  */
 export const UncordonNodeResponseSchema: GenMessage<UncordonNodeResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 13);
+  messageDesc(file_blixard_v1_node, 14);
 
 /**
  * @generated from message blixard.v1.DrainNodeRequest
@@ -613,7 +648,7 @@ export type DrainNodeRequest = Message<"blixard.v1.DrainNodeRequest"> & {
  * Use `create(DrainNodeRequestSchema)` to create a new message.
  */
 export const DrainNodeRequestSchema: GenMessage<DrainNodeRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 14);
+  messageDesc(file_blixard_v1_node, 15);
 
 /**
  * @generated from message blixard.v1.DrainNodeResponse
@@ -630,7 +665,7 @@ export type DrainNodeResponse = Message<"blixard.v1.DrainNodeResponse"> & {
  * Use `create(DrainNodeResponseSchema)` to create a new message.
  */
 export const DrainNodeResponseSchema: GenMessage<DrainNodeResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 15);
+  messageDesc(file_blixard_v1_node, 16);
 
 /**
  * @generated from message blixard.v1.GetDrainRequest
@@ -647,7 +682,7 @@ export type GetDrainRequest = Message<"blixard.v1.GetDrainRequest"> & {
  * Use `create(GetDrainRequestSchema)` to create a new message.
  */
 export const GetDrainRequestSchema: GenMessage<GetDrainRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 16);
+  messageDesc(file_blixard_v1_node, 17);
 
 /**
  * @generated from message blixard.v1.GetDrainResponse
@@ -674,7 +709,7 @@ export type GetDrainResponse = Message<"blixard.v1.GetDrainResponse"> & {
  * Use `create(GetDrainResponseSchema)` to create a new message.
  */
 export const GetDrainResponseSchema: GenMessage<GetDrainResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 17);
+  messageDesc(file_blixard_v1_node, 18);
 
 /**
  * Reports whether the machine of a node can be switched off.
@@ -710,7 +745,7 @@ export type SwitchOff = Message<"blixard.v1.SwitchOff"> & {
  * Use `create(SwitchOffSchema)` to create a new message.
  */
 export const SwitchOffSchema: GenMessage<SwitchOff> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 18);
+  messageDesc(file_blixard_v1_node, 19);
 
 /**
  * @generated from message blixard.v1.SwitchOffObstacle
@@ -750,7 +785,7 @@ export type SwitchOffObstacle = Message<"blixard.v1.SwitchOffObstacle"> & {
  * Use `create(SwitchOffObstacleSchema)` to create a new message.
  */
 export const SwitchOffObstacleSchema: GenMessage<SwitchOffObstacle> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 19);
+  messageDesc(file_blixard_v1_node, 20);
 
 /**
  * @generated from message blixard.v1.RemainingVm
@@ -801,7 +836,7 @@ export type RemainingVm = Message<"blixard.v1.RemainingVm"> & {
  * Use `create(RemainingVmSchema)` to create a new message.
  */
 export const RemainingVmSchema: GenMessage<RemainingVm> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 20);
+  messageDesc(file_blixard_v1_node, 21);
 
 /**
  * @generated from message blixard.v1.DiagnoseNodeRequest
@@ -818,7 +853,7 @@ export type DiagnoseNodeRequest = Message<"blixard.v1.DiagnoseNodeRequest"> & {
  * Use `create(DiagnoseNodeRequestSchema)` to create a new message.
  */
 export const DiagnoseNodeRequestSchema: GenMessage<DiagnoseNodeRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 21);
+  messageDesc(file_blixard_v1_node, 22);
 
 /**
  * @generated from message blixard.v1.DiagnoseNodeResponse
@@ -844,7 +879,7 @@ export type DiagnoseNodeResponse = Message<"blixard.v1.DiagnoseNodeResponse"> & 
  * Use `create(DiagnoseNodeResponseSchema)` to create a new message.
  */
 export const DiagnoseNodeResponseSchema: GenMessage<DiagnoseNodeResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 22);
+  messageDesc(file_blixard_v1_node, 23);
 
 /**
  * @generated from message blixard.v1.RemoveNodeRequest
@@ -880,7 +915,7 @@ export type RemoveNodeRequest = Message<"blixard.v1.RemoveNodeRequest"> & {
  * Use `create(RemoveNodeRequestSchema)` to create a new message.
  */
 export const RemoveNodeRequestSchema: GenMessage<RemoveNodeRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 23);
+  messageDesc(file_blixard_v1_node, 24);
 
 /**
  * @generated from message blixard.v1.RemoveNodeResponse
@@ -904,7 +939,7 @@ export type RemoveNodeResponse = Message<"blixard.v1.RemoveNodeResponse"> & {
  * Use `create(RemoveNodeResponseSchema)` to create a new message.
  */
 export const RemoveNodeResponseSchema: GenMessage<RemoveNodeResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 24);
+  messageDesc(file_blixard_v1_node, 25);
 
 /**
  * @generated from enum blixard.v1.NodeState
