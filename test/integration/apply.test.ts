@@ -388,7 +388,10 @@ test("a diff says that another volume at the same path needs its option", async 
   const volumes = ["one", "two"].map((name) => `[[volume]]\nname = "${name}"\nsize = "64MiB"\n`).join("");
   const withVolume = (text: string) => volumes + vmTable("db", `volumes = ["${text}"]`);
   await applied(scene, withVolume("one:/data"));
-  assert.match((await scene.diff(withVolume("two:/data"))).output, /^The apply needs --swap-volumes, because vm db/m);
-  assert.match(await refused(scene, withVolume("two:/data")), /--swap-volumes/);
-  assert.doesNotMatch((await scene.diff(withVolume("two:/other"))).output, /--swap-volumes/);
+  assert.match(
+    (await scene.diff(withVolume("two:/data"))).output,
+    /^The apply needs --swap-volumes, or --leave-data one, because vm db/m,
+  );
+  assert.match(await refused(scene, withVolume("two:/data")), /--leave-data one/);
+  assert.match((await scene.diff(withVolume("two:/other"))).output, /VM db no longer has volume one at \/data/);
 });

@@ -40,11 +40,13 @@ import type { Vm } from "#model/vm/vm.ts";
 import { withTrueValues } from "#wire/hidden-values.ts";
 import { recogniseOtherSets, recogniseSet } from "./apply-set.ts";
 import { checkClaims } from "./check-claims.ts";
+import { type ConsentFields, consentTo } from "./consent.ts";
 import { type Dependencies, planAfter } from "./plan-after.ts";
+import { planData } from "./plan-data.ts";
 import { planImageOrTemplate } from "./plan-images.ts";
 import { inOrderOfUse, planObject } from "./plan-objects.ts";
 import { type Order, planOrder } from "./plan-order.ts";
-import { findPruned, planDeletion, type StoredObject, transitionOfDeletion } from "./plan-prune.ts";
+import { describeKept, findPruned, planDeletion, type StoredObject, transitionOfDeletion } from "./plan-prune.ts";
 import { createVmPlanner } from "./plan-vms.ts";
 import { createPlannedView } from "./planned-view.ts";
 import { createPools } from "./pools.ts";
@@ -67,11 +69,19 @@ export interface ApplyInput extends Caller {
   readonly earlier?: readonly EarlierRecord[] | undefined;
   /** An apply that goes back deletes these. The positions in their problems follow those of the declarations. */
   readonly removed?: readonly ObjectName[] | undefined;
+  /** The way back only stops the VMs with these paths, because their disks have data. */
+  readonly retired?: ReadonlySet<string> | undefined;
+  /** The apply takes itself back, so no user sees this plan before it is carried out. */
+  readonly isRollback?: boolean | undefined;
 }
 
 /** It has no steps if it has problems. */
 export interface Plan extends Order {
   readonly warnings: readonly string[];
+  /** It covers exactly the data that this plan deletes, or takes from programs. */
+  readonly consent: ConsentFields;
+  /** These sentences say where programs find other data. */
+  readonly dataNotes: readonly string[];
   readonly restartReason: string;
   readonly problems: readonly ApplyProblem[];
   readonly targets: readonly DeclaredObject[];
@@ -125,7 +135,7 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
   const projects = new Set([...named, ...(input.removed ?? [])].map(({ project }) => project));
   if (header.pruneAll) targets.clear();
   const declared = header.pruneAll ? [] : named;
-  const { pruned, undeclared, otherProjects, keptProjects } = findPruned(
+  const { pruned, undeclared, otherProjects, keptProjects, keptVolumes } = findPruned(
     { ...input, view, targets },
     set.all,
     projects,
@@ -179,12 +189,14 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
     declared.filter(({ declaration }) => declaration.content.case === name);
   const objects = inOrderOfUse(ofCase("object"), attempt);
   const planObjects = (some: readonly DeclaredObject[]) => plan(some, (target) => planObject(planning, target, add));
-  const staying = [
+  const transitions = [
     ...(await planObjects(objects.filter((each) => !ownsVms(each)))),
     ...(await plan([...ofCase("image"), ...ofCase("template")], (target) => planImageOrTemplate(planning, target))),
     ...(await plan(ofCase("vm"), createVmPlanner(planning))),
     ...(await planObjects(objects.filter(ownsVms))),
   ];
+  const facts = { ...input, staying: transitions, undeclared: input.removed ?? undeclared, positions };
+  const { staying, ...data } = planData(planning, facts, attempt);
   checkClaims(planning, staying, attempt);
   const dependencies = planAfter(planning, attempt);
   if (header.prune && declarations.length === 0) attempt(undefined, refuseEmptyFile);
@@ -203,14 +215,19 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
   const { steps, waits } = await planOrder(planning, [...staying, ...deletions], attempt, turns);
   checkTrash(planning, staying, deletions, steps, attempt);
   const left = named.length < declarations.length ? [] : undeclared.filter((object) => !leaving.has(pathOf(object)));
+  const erased = deletions.filter(({ step }) => step !== undefined && step.change.lostDisks.length > 0);
   return {
     steps: problems.size === 0 ? steps : [],
     waits: problems.size === 0 ? waits : [],
     warnings: [
+      ...data.warnings,
       ...describeLeft(left),
+      ...describeKept(named.length < declarations.length ? [] : keptVolumes),
       ...(header.prune ? describeSpared(set.doubtful, otherProjects) : []),
       ...keptProjects,
     ],
+    consent: consentTo(erased, data.left),
+    dataNotes: data.notes,
     restartReason,
     problems: [...problems.values()].toSorted((a, b) => (a.declaration ?? Infinity) - (b.declaration ?? Infinity) || 0),
     targets: declared,

@@ -23,6 +23,9 @@ import { noUsage, usageOfImage } from "#model/quota.ts";
 import { dataOf, volumeKind } from "#kinds/declared/volume.ts";
 import { isBeingDeleted, requireUnprotected } from "#model/vm/vm-intent.ts";
 import { imageUsersOf } from "#store/cache/find.ts";
+import { listFirst } from "#model/names.ts";
+import { consentOf } from "./consent.ts";
+import { disksWithData } from "./image-data.ts";
 
 export interface StoredObject extends ObjectName {
   readonly appliedFrom: string;
@@ -52,6 +55,8 @@ export function objectsIn(view: StoreView, project: string): readonly StoredObje
   return [...vms, ...objects.filter(ownsVms), ...images, ...objects.filter((each) => !ownsVms(each))];
 }
 
+const NAMED_VOLUMES = 10;
+
 interface Search extends Pick<Planning, "view" | "targets" | "principal" | "header"> {
   /** See `ApplyInput`. */
   readonly removed?: readonly ObjectName[] | undefined;
@@ -60,11 +65,15 @@ interface Search extends Pick<Planning, "view" | "targets" | "principal" | "head
 /** @param set see `ApplySet.all` */
 export function findPruned(search: Search, set: ReadonlySet<string>, projects: ReadonlySet<string>) {
   const { view, header, removed, principal } = search;
-  const found = findUndeclared(search, set, projects);
+  const all = findUndeclared(search, set, projects);
+  const { mayDelete } = consentOf(header);
+  const keptVolumes = all.undeclared.filter((object) => hasData(view, object) && !mayDelete(object));
+  const kept = new Set(keptVolumes);
+  const found = { ...all, keptVolumes, undeclared: all.undeclared.filter((object) => !kept.has(object)) };
   if (removed !== undefined) {
     const paths = new Set(removed.map(pathOf));
-    const all = [...projects].flatMap((project) => objectsIn(view, project));
-    return { ...found, pruned: all.filter((object) => paths.has(pathOf(object))), keptProjects: [] };
+    const present = [...projects].flatMap((project) => objectsIn(view, project));
+    return { ...found, pruned: present.filter((object) => paths.has(pathOf(object))), keptProjects: [] };
   }
   if (!header.pruneAll) return { ...found, pruned: header.prune ? found.undeclared : [], keptProjects: [] };
   const paths = new Set(found.undeclared.map(pathOf));
@@ -75,7 +84,9 @@ export function findPruned(search: Search, set: ReadonlySet<string>, projects: R
     const isLeaving = ({ vm }: StoredObject): boolean =>
       vm !== undefined && (isBeingDeleted(vm.intent) || !!vm.intent.owner);
     const other = objectsIn(view, object.name).find((each) => !paths.has(pathOf(each)) && !isLeaving(each));
-    return other && `it has ${titleOfObject(other)}, which this file has not created`;
+    return (
+      other && `it has ${titleOfObject(other)}${set.has(other.appliedFrom) ? "" : ", which this file has not created"}`
+    );
   }
   const reasons = found.undeclared.map(whyProjectStays);
   const pruned = found.undeclared.filter((_, index) => reasons[index] === undefined);
@@ -83,6 +94,23 @@ export function findPruned(search: Search, set: ReadonlySet<string>, projects: R
     reasons[index] === undefined ? [] : `Project ${name} stays, because ${reasons[index]}.`,
   );
   return { ...found, undeclared: pruned, pruned, keptProjects };
+}
+
+function hasData(view: StoreView, { kind, project, name }: ObjectName): boolean {
+  const volume = kind === volumeKind.name ? view.object(volumeKind, project, name) : undefined;
+  return volume !== undefined && dataOf(volume).hasData;
+}
+
+/** As in Docker, a volume outlives the services that have used it. */
+export function describeKept(volumes: readonly ObjectName[]): readonly string[] {
+  const [first, second] = volumes;
+  if (first === undefined) return [];
+  const names = listFirst(volumes.map(describeObject), NAMED_VOLUMES);
+  const fate =
+    second === undefined
+      ? `is no longer declared, but stays with its data. --prune --delete-data ${first.name} deletes it`
+      : "are no longer declared, but stay with their data. --prune --delete-data NAME deletes one";
+  return [`${names} ${fate}.`];
 }
 
 /**
@@ -166,7 +194,7 @@ function releaseOf(object: StoredObject, kind: Kind, { metadata, spec }: ObjectO
 /** @throws BlixardError DELETION_PROTECTED, DISK_WOULD_BE_LOST, OBJECT_IN_USE, PERMISSION_DENIED */
 export function planDeletion(planning: Planning, object: StoredObject): readonly Step[] {
   if (object.vm !== undefined) return planVmDeletion(planning, object, object.vm);
-  const { view, header } = planning;
+  const { view } = planning;
   // Declared users are about to use something else, or the plan would have a problem already.
   const staying = usersOf(view, object).filter((user) => !followsApply(planning, user));
   if (staying.length > 0) {
@@ -183,9 +211,8 @@ export function planDeletion(planning: Planning, object: StoredObject): readonly
   // Refuses what is protected. A VM that has the volume now gives it up first.
   if (found !== undefined) kind.remains?.(found, create(ChangeSchema), withoutVms(view));
   if (found !== undefined) requireRightToWeaken(kind, planning.principal, found, undefined);
-  const volume = kind.name === volumeKind.name ? view.object(volumeKind, object.project, object.name) : undefined;
-  const lostDisks = volume === undefined || !dataOf(volume).hasData ? [] : [object.name];
-  if (lostDisks.length > 0 && !header.deleteDisks) throw wouldLoseData(`${describeObject(object)} with its data`);
+  // `findPruned` has left it out unless the user has agreed.
+  const lostDisks = hasData(view, object) ? [object.name] : [];
   const input = { name: object.name, generation: found?.metadata.generation };
   return [stepFor("delete", object, { verb: "delete", kind, input }, { lostDisks })];
 }
@@ -197,26 +224,20 @@ function followsApply({ view, isInApply }: Planning, user: ObjectName): boolean 
 }
 
 function planVmDeletion({ view, header }: Planning, object: ObjectName, { intent }: Vm): readonly Step[] {
-  const { id, spec, imageDiskBytes } = intent;
+  const { id } = intent;
   if (isBeingDeleted(intent) || intent.owner !== undefined) return [];
   requireUnprotected(intent);
   // Refuses a VM that has the last data of a volume.
   withVolumes(view, intent, { ...intent, desiredState: "deleted", force: false });
-  const lostDisks = [
-    ...(imageDiskBytes > 0 && spec.rootDisk === "persistent" ? ["root"] : []),
-    ...spec.disks.filter(({ kind }) => kind === "persistent").map(({ name }) => name),
-  ];
-  if (lostDisks.length > 0 && !header.deleteDisks) {
-    throw wouldLoseData(`${describeObject(object)} with its persistent disks: ${lostDisks.join(", ")}`);
+  const lostDisks = disksWithData(view, intent);
+  if (lostDisks.length > 0 && !consentOf(header).mayDelete(object)) {
+    const message = `--prune would delete ${describeObject(object)} with its persistent disks: ${lostDisks.join(", ")}`;
+    throw new BlixardError("DISK_WOULD_BE_LOST", message, {
+      hint: `Declare it again. To accept the loss, add --delete-data ${object.name}, or --delete-disks for all such VMs and volumes.`,
+    });
   }
   const write: StepCall = ({ vms }, request, signal) => vms.changeVm("delete", { ...request, vm: id }, signal);
   return [stepFor("delete", object, write, { lostDisks })];
-}
-
-function wouldLoseData(what: string): BlixardError {
-  return new BlixardError("DISK_WOULD_BE_LOST", `--prune would delete ${what}`, {
-    hint: "Declare it again. To accept the loss, add --delete-disks.",
-  });
 }
 
 function usersOf(view: StoreView, object: ObjectName): readonly ObjectName[] {

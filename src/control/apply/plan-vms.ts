@@ -7,7 +7,7 @@ import {
   type VmDeclaration,
   VmDeclarationSchema,
 } from "#gen/api/blixard/v1/apply_pb.ts";
-import { unlessThrown } from "#base/errors.ts";
+import { BlixardError, unlessThrown } from "#base/errors.ts";
 import { refuseBusyVolumes } from "#disks/volumes/busy-volumes.ts";
 import { type ObjectName, pathOf } from "#kinds/kind.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
@@ -56,7 +56,7 @@ import {
 } from "./steps.ts";
 import { hideCommands } from "../secret/shown-texts.ts";
 import { changedVariables, sourcesOf } from "./variables.ts";
-import { volumeKind } from "#kinds/declared/volume.ts";
+import { userOf, volumeKind } from "#kinds/declared/volume.ts";
 import { findWantedVolume, type GivesWay, withVolumes } from "#disks/volumes/volume-changes.ts";
 import { requireMountableSize, splitVolume } from "#model/vm/vm-disk.ts";
 import { pinPrograms } from "#model/image/program-images.ts";
@@ -102,12 +102,32 @@ export function createVmPlanner(common: Planning): (target: DeclaredObject) => T
     // Otherwise, only the write would refuse values that no guest can get, and the apply would have to go back.
     if (vm === undefined || !hasSameSecrets(wantedSettings(vm.intent).spec, wanted.values))
       pinSecrets(planned, target.project, wanted.values);
+    refuseVolumesOfUndeclared(planning, target, wanted.values);
     if (vm === undefined) return planCreation(planning, target, wanted);
     const transition = planChange(planning, target, vm, wanted);
     const needsNode = vm.placement?.nodeId === undefined && transition.step === undefined;
     if (!needsNode || !planning.header.deferPruning) return transition;
     return { ...transition, displaced: namesOf(findDisplaced(planning, vm, vm.intent)) };
   };
+}
+
+/** That VM is usually the same one under its earlier name, and nobody should detach a volume by hand for that. */
+function refuseVolumesOfUndeclared(planning: Planning, { project }: ObjectName, { volumes }: VmSpecValues): void {
+  const { view, header, appliedFrom, isInApply } = planning;
+  if (header.prune || appliedFrom === "") return;
+  for (const { name } of volumes.map(splitVolume)) {
+    const volume = view.object(volumeKind, project, name);
+    const holder = volume && userOf(view, volume)?.vm.intent;
+    if (holder?.appliedFrom !== appliedFrom || isInApply({ ...holder, kind: "vm" })) continue;
+    throw new BlixardError(
+      "OBJECT_IN_USE",
+      `VM ${holder.name}, which is no longer declared, still has volume ${name}`,
+      {
+        field: "spec.volumes",
+        hint: "Add --prune to delete that VM. The volume keeps its data.",
+      },
+    );
+  }
 }
 
 /** Returns the leaving VMs without which the VM fits: on its own nodes, or else on the node where the fewest must go. */
@@ -188,6 +208,7 @@ function planCreation(
     ...target,
     step: { ...step, startsGuests: !stopped },
     uses,
+    settings: settings.spec,
     held: [],
     wanted: claimsOf(planning, undefined, next),
     growth: growthBetween([], planning.pools.ofVm({ ...next, volumes })),
@@ -222,7 +243,6 @@ function planChange(planning: VmPlanning, target: DeclaredObject, vm: Vm, wanted
   if (changed.length > 0) {
     requireHostAccess(planning, values, before.spec);
     requireSamePolicies(planned, planning.principal, intent, values.labels);
-    if (!header.swapVolumes) refuseSwap(intent, settings.spec);
     refuseBusyVolumes(view, intent, asked);
     checkVmUpdate(vm, { ...wanted, replaceRootDisk: header.replaceRootDisk, timeMs }, () => settings);
   }
@@ -241,6 +261,7 @@ function planChange(planning: VmPlanning, target: DeclaredObject, vm: Vm, wanted
     ...target,
     step,
     uses,
+    settings: settings.spec,
     endsStopped: declared.stopped,
     held: heldByVm(vm),
     wanted: claimsOf(planning, intent, next),
@@ -296,7 +317,6 @@ function planStep(
     },
     lostDisks: losesRootDisk(intent, settings) ? ["root"] : [],
     notes: notesOfPorts(powersOfVm(settings.spec), powersOfVm(before.spec)),
-    swapsVolume: findSwap(intent.spec, settings.spec) !== undefined,
   });
   return { ...step, startsGuests: wasStopped && !declared.stopped };
 }
@@ -335,28 +355,6 @@ export function describePending(vm: Vm): PlannedChange {
       notes: secrets.map(([name]) => `secret ${name} has a new value`),
     },
   );
-}
-
-/** After a restore under another name, the file may still declare the volume whose data was ruined. */
-function refuseSwap({ name, spec }: VmIntent, next: VmSpec): void {
-  const swap = findSwap(spec, next);
-  if (swap === undefined) return;
-  throw invalid(
-    "spec.volumes",
-    `VM ${name} would get volume ${swap.added} in place of ${swap.removed}, and so other data`,
-    `To keep its data, declare ${swap.removed}. To accept the change, add --swap-volumes.`,
-  );
-}
-
-function findSwap(spec: VmSpec, next: VmSpec): { readonly removed: string; readonly added: string } | undefined {
-  const had = spec.volumes.map(splitVolume);
-  const wanted = next.volumes.map(splitVolume);
-  const added = wanted.filter((volume) => !had.some((each) => each.name === volume.name));
-  for (const removed of had.filter((volume) => !wanted.some((each) => each.name === volume.name))) {
-    const successor = added.find(({ path }) => path === removed.path);
-    if (successor !== undefined) return { removed: removed.name, added: successor.name };
-  }
-  return undefined;
 }
 
 function parseWanted(planning: Planning, target: DeclaredObject, own: ImageManifest | undefined): Wanted {

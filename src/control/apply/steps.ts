@@ -13,7 +13,7 @@ import type { Principal } from "#model/access/principal.ts";
 import type { ProjectObject } from "#model/project.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { ImageRepository } from "#store/repositories/image-repository.ts";
-import type { Vm } from "#model/vm/vm.ts";
+import type { Vm, VmSpec } from "#model/vm/vm.ts";
 import type { ObjectAdmission, ObjectRequest } from "../objects/object-admission.ts";
 import type { Request } from "../request.ts";
 import type { VmAdmission } from "../vm/vm-admission.ts";
@@ -86,6 +86,8 @@ export interface Transition extends ObjectName {
   readonly changesOnlySelector?: boolean;
   /** It is a VM that no restart will give its pending settings. */
   readonly endsStopped?: boolean;
+  /** A single VM has these in the end. */
+  readonly settings?: VmSpec;
   readonly held: readonly Claim[];
   readonly wanted: readonly Claim[];
   /** Nobody may hold these during the step. */
@@ -157,7 +159,7 @@ type Action = "create" | "update" | "delete" | "stop" | "release" | "restart" | 
 type Subject = ObjectName & { readonly index?: number };
 type Details = Pick<
   MessageInitShape<typeof PlannedChangeSchema>,
-  "fields" | "before" | "after" | "lostDisks" | "swapsVolume" | "warnings" | "notes"
+  "fields" | "before" | "after" | "lostDisks" | "warnings" | "notes"
 >;
 
 export function changeFor(action: Action, { kind, project, name, index }: Subject, details: Details): PlannedChange {

@@ -24,6 +24,8 @@ import { failuresOf } from "#model/vm/crash-loop.ts";
 import { provesCheck } from "#model/vm/ready-patience.ts";
 import type { Reason } from "../judge/verdict.ts";
 import { applyIdOf } from "#model/applied.ts";
+import { splitVolume } from "#model/vm/vm-disk.ts";
+import { ownMountsOf } from "#model/vm/vm-programs.ts";
 
 /** Returns the release that the VM has after a user's operation. */
 export function releaseAfter(kind: ChangeKind, vm: Vm, next: VmIntent): VmRelease | undefined {
@@ -77,7 +79,7 @@ function beginRelease(vm: Vm, timeMs: number, isNew: boolean): VmRelease {
     oldFailureTimeMs: failuresOf(vm)[0]?.timeMs,
     ignoredServiceIds: serves ? failingServiceIds : [],
   } as const;
-  if (!isNew || (!serves && !isReturning && !needsStop(vm))) return begun;
+  if (!isNew || (!serves && !isReturning && !needsStop(vm)) || lacksVolumeOfProgram(intent)) return begun;
   const earlierAddress = fixedAddressOf(intent.spec.network) === undefined ? undefined : intent.networkAddress;
   const predecessor = { startTimeMs: vm.status.startTimeMs ?? timeMs, endTimeMs: timeMs };
   return {
@@ -87,6 +89,12 @@ function beginRelease(vm: Vm, timeMs: number, isNew: boolean): VmRelease {
     predecessor,
     ...(provesCheck(vm) && { mustPassCheck: true }),
   };
+}
+
+/** Volumes change at once, and programs at the next start. The earlier program would then serve without its data. */
+function lacksVolumeOfProgram({ spec }: VmSettings): boolean {
+  const mountable = [...spec.disks, ...spec.volumes.map(splitVolume)];
+  return spec.programs.some((program) => ownMountsOf(program, mountable).length < program.volumes.length);
 }
 
 export function withFailedRelease(intent: VmIntent, failure: Reason, timeMs: number): VmIntent {

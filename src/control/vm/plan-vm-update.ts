@@ -48,6 +48,7 @@ import type { SchedulableNode } from "../scheduler/nodes-and-vms.ts";
 import { createPlacementPlanner } from "../scheduler/plan-placements.ts";
 import { type GivesWay, withVolumes } from "#disks/volumes/volume-changes.ts";
 import { completeFilesOf, dataOf, userOf, volumeKind } from "#kinds/declared/volume.ts";
+import { SERVICE_LABEL } from "#model/compose-labels.ts";
 
 /** The whole spec after the changes. @throws BlixardError INVALID_ARGUMENT, VM_STATE_CONFLICT */
 export function mergeVmChanges(intent: VmIntent, changes: VmChanges, image: ImageManifest): VmSpecValues {
@@ -138,7 +139,9 @@ export function planSettings(
 ): VmSettings {
   const changed = differingWithImage(intent, next);
   const keepsRoot = intent.imageDiskBytes > 0 && next.imageDiskBytes > 0;
-  refuseFixedFields(changed.filter((name) => name !== "rootDisk" || keepsRoot));
+  // The root of a service of Compose is disposable. It is persistent only while the service has volumes.
+  const isOfCompose = [intent, next].every(({ spec }) => spec.labels[SERVICE_LABEL] !== undefined);
+  refuseFixedFields(changed.filter((name) => name !== "rootDisk" || (keepsRoot && !isOfCompose)));
   requireKeptDisks(intent.spec.disks, next.spec.disks);
   if (changed.includes("userData")) checkUserData(next.spec.userData);
   const field = findRootChange(intent, next);

@@ -18,6 +18,7 @@ import {
 } from "./vm-spec.ts";
 import { checkSecretReferences, type VmSecrets } from "../secret/vm-secrets.ts";
 import { parseVmPrograms, type VmProgram, withoutItemsOfRemoved } from "./vm-programs.ts";
+import { DATA_LABEL } from "../compose-labels.ts";
 
 export interface VmChanges {
   /** Absent fields stay as they are. Labels, variables, secrets, files, disks and volumes are added to those of the VM. */
@@ -94,7 +95,8 @@ export function costOf(
 /** As in a container, the data of a VM is in the volumes that it mounts or that its image declares, if there are any. */
 export function hasDataOnRoot({ spec, imageDiskBytes, hasImageVolumes = false }: VmSettings): boolean {
   const mountsVolume = hasImageVolumes || spec.volumes.some((text) => splitVolume(text).path !== undefined);
-  return imageDiskBytes > 0 && spec.rootDisk === "persistent" && !mountsVolume;
+  // That also holds for a service of Compose that has given up one volume, and is about to get the next.
+  return imageDiskBytes > 0 && spec.rootDisk === "persistent" && !mountsVolume && spec.labels[DATA_LABEL] === undefined;
 }
 
 /** The first changed field that only a new root disk can follow. */

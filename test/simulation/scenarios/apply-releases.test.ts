@@ -195,7 +195,7 @@ scenario("a VM that had to go first returns from the trash with its disk and its
   await scene.settle(apply(file("db") + group("web")));
   const { id } = await scene.vm("db");
   const { result, notes } = await ended(await begin(file("pg") + group("web", { ...CRASHES, after: "pg" })));
-  assert.deepEqual([result, notes], ["went back", []]);
+  assert.deepEqual([result, notes], ["went back", ["VM pg is only stopped, so that its disks keep their data."]]);
   await scene.expectVm("db", { id, state: "running", spec: { volumes: ["data"] } });
   assert.notEqual(scene.foundOn("own"), EMPTY);
 });

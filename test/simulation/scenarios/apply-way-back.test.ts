@@ -16,7 +16,7 @@ import { EMPTY } from "#runtime/simulated/simulated-host.ts";
 import { importRequests } from "../workload/object-operations.ts";
 import { OPERATOR } from "../world/cluster.ts";
 import { runPrograms } from "../world/run-programs.ts";
-import { filesIn, messagesOf, table } from "./apply-steps.ts";
+import { filesIn, messagesOf, subjectsOf, table } from "./apply-steps.ts";
 import { type Scene, scenario } from "./scene.ts";
 
 const ONE = { nodes: 1 };
@@ -24,6 +24,7 @@ const MINUTE_MS = 60_000;
 const CRASHES = { command_line: "program=crashes" };
 const DISK = 'disks = [{ name = "own", size = "1MiB", persistent = true }]\n';
 const group = (name: string, values = {}): string => table("group", name, { canary: "0s", ...values });
+const stopped = (name: string): string => `VM ${name} is only stopped, so that its disks keep their data.`;
 const groupIn = (scene: Scene, name: string) => scene.cluster.view().object(groupKind, "default", name);
 
 scenario("an undo spares updates, releases, counts and deletions that came later", ONE, async (scene) => {
@@ -181,7 +182,7 @@ const BAD = { vcpus: 2, memory: "512MiB", ...CRASHES };
 const STOPS_FIRST = {
   "gives its port to another one": [db(PORT) + table("vm", "web"), db(BAD) + table("vm", "web", PORT)],
   "gets its volume at another path": [db({ volumes: ["x:/old"] }), db({ volumes: ["x:/new"], ...BAD })],
-  "gets a volume with two copies in place of its own": [db({ volumes: ["x"] }), db({ volumes: ["y"], ...BAD })],
+  "gets a volume with two copies": [db({ volumes: ["x"] }), db({ volumes: ["x", "y"], ...BAD })],
 } as const;
 
 for (const [change, [before, after]] of Object.entries(STOPS_FIRST)) {
@@ -203,7 +204,7 @@ scenario("a first apply that fails keeps the network of its database", ONE, asyn
   const { begin, ended } = filesIn(scene);
   const text = table("network", "shop") + table("vm", "db", { network: "shop" }) + DISK + group("web", CRASHES);
   const { result, notes } = await ended(await begin(text, { deleteDisks: false }));
-  assert.deepEqual([result, notes], ["went back", ["network shop stays, because it is still in use."]]);
+  assert.deepEqual([result, notes], ["went back", ["network shop stays, because it is still in use.", stopped("db")]]);
 });
 
 scenario("a count for which there is no room takes the other parts back", ONE, async (scene) => {
@@ -291,9 +292,12 @@ scenario("an apply goes there and back with a new leader after each step", ONE, 
   const failed = () => [...scene.cluster.view().applies.values()].find(({ value }) => value.apply.failure)?.value.apply;
   await scene.until("its end", () => failed()?.endTime, { limitMs: 30 * MINUTE_MS });
   const { state, notes, jobRuns, failure } = failed() ?? assert.fail();
-  assert.deepEqual([state, notes, jobRuns], [ApplyState.WENT_BACK, [], ["run 2 of job migrate succeeded"]]);
+  assert.deepEqual(
+    [state, notes, jobRuns],
+    [ApplyState.WENT_BACK, [stopped("pg")], ["run 2 of job migrate succeeded"]],
+  );
   assert.match(failure?.message ?? "", /^group worker/);
   assert.ok(steps.size - known >= 15, `${steps.size - known} steps`);
   await scene.expectVm("db", { id, state: "running", spec: { volumes: ["data"] } });
-  assert.deepEqual((await call("diff", file("db", 1))).changes, []);
+  assert.deepEqual(subjectsOf((await call("diff", file("db", 1))).changes), ["delete vm pg"]);
 });

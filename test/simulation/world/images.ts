@@ -37,7 +37,10 @@ export function createSimulatedImages(
     canReuse: async () => false,
     import(header, data, signal) {
       const { project, name, operationId, commandLine, guestAgent, files } = parseImageHeader(header);
-      return receive({ project, name, operationId, commandLine, guestAgent, files: files.map(fileOf) }, data, signal);
+      // Without content, only a word such as `declares=/data,/logs` can stand for an image's `VOLUME`.
+      const volumes = /\bdeclares=(\S+)/.exec(commandLine)?.[1]?.split(",");
+      const content = { project, name, operationId, commandLine, guestAgent, ...(volumes && { volumes }) };
+      return receive({ ...content, files: files.map(fileOf) }, data, signal);
     },
     importTemplate({ base, files, ...template }, data, signal) {
       const inherited = base.files.filter(({ role }) => role === "kernel" || role === "initrd");

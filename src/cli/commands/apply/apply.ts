@@ -19,6 +19,7 @@ import { printable } from "../../output/text.ts";
 import { usageError } from "../../usage-error.ts";
 import { sendDeclaredMounts } from "../../vm/send-mounts.ts";
 import { waitForAnswer, waitOptions } from "../../wait.ts";
+import { consentOf, consentOptions, deletionOptions } from "./consent-options.ts";
 import { followApply, printChanges } from "./follow-apply.ts";
 import { memoryLines } from "./memory-sum.ts";
 import { changeLines, neededOptionLines, pendingLines, summaryLine, warningLines } from "./plan-view.ts";
@@ -28,10 +29,6 @@ const AGAIN = "Run the same command again: it does only what is left.";
 
 /** A diff loses no data. It shows what an apply would lose. */
 const ACCEPTS_ALL = { replaceRootDisk: true, deleteDisks: true, swapVolumes: true, restart: true };
-
-const deleteDisksOption = flag(
-  "Accept that volumes and VMs with persistent disks are deleted. Their data goes to the trash.",
-);
 
 export const apply = defineCommand({
   summary: "Makes the cluster match a file.",
@@ -43,8 +40,7 @@ export const apply = defineCommand({
       "Restart running VMs with pending changes, one at a time, and wait. A VM that must give something up may stop first.",
     ),
     replaceRootDisk: flag("Accept that the content of persistent root disks is lost, where VMs need new ones."),
-    deleteDisks: deleteDisksOption,
-    swapVolumes: flag("Accept that a VM gets another volume in place of one that it has."),
+    ...consentOptions,
     keepFailed: flag("If a part fails, leave the others as they are, so that you can look for the cause."),
     ...fileOptions,
   },
@@ -54,10 +50,10 @@ export const apply = defineCommand({
     "Apply a folder, and delete what was removed from it": "blixard apply -f shop/ --prune",
   },
   run: async (context, _arguments, options) => {
-    const { replaceRootDisk, deleteDisks, swapVolumes, keepFailed } = options;
+    const { replaceRootDisk, keepFailed } = options;
     const given = await readRequest(context, options);
     const restart = options.restart || given.impliesRestart === true;
-    const header = { ...given.header, replaceRootDisk, deleteDisks, swapVolumes, restart, keepFailed };
+    const header = { ...given.header, ...consentOf(options), replaceRootDisk, restart, keepFailed };
     const request = await readSources(context, given, "apply");
     await sendDeclaredMounts(context, request.tables);
     const first = await send(context, request, { ...header, onlyIfComplete: true });
@@ -85,12 +81,13 @@ export const apply = defineCommand({
 export const prune = defineCommand({
   summary: "Deletes everything that a file has created.",
   description:
-    "That includes its projects, unless they have other objects. What you created by hand stays. The command waits until all is gone.",
-  options: { timeout: waitOptions.timeout, deleteDisks: deleteDisksOption, ...withoutPrune(fileOptions) },
+    "That includes its projects, unless they have other objects. What you created by hand stays, and so do volumes with data, unless you accept their deletion. The command waits until all is gone.",
+  options: { timeout: waitOptions.timeout, ...deletionOptions, ...withoutPrune(fileOptions) },
   examples: { "Delete a service with its data": "blixard prune -f shop.toml --delete-disks" },
   run: async (context, _arguments, options) => {
     const request = await readRequest(context, { ...options, prune: true });
-    const header = { ...request.header, deleteDisks: options.deleteDisks, pruneAll: true };
+    const { deleteData, deleteDisks } = options;
+    const header = { ...request.header, deleteData, deleteDisks, pruneAll: true };
     await followApply(context, await send(context, request, header), { ...options, wait: true });
   },
 });

@@ -10,7 +10,7 @@ import {
 import { GetTraceResponseSchema, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { applyProperties, applyReason, applyStateName, applyTitle } from "#view/apply-texts.ts";
 import { secondText } from "#view/time.ts";
-import { defineCommand, flag } from "../../command.ts";
+import { anyText, defineCommand, flag, repeated } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import { changeOptions, nodeOptions } from "../../node-options.ts";
 import { type Column, renderProperties } from "../../output/table.ts";
@@ -18,8 +18,9 @@ import { printable } from "../../output/text.ts";
 import { usageError } from "../../usage-error.ts";
 import { waitForAnswer, waitOptions } from "../../wait.ts";
 import { traceLines, waterfallOptions } from "../vm/trace.ts";
+import { consentOf, consentOptions } from "./consent-options.ts";
 import { followApply } from "./follow-apply.ts";
-import { changeLines, summaryLine } from "./plan-view.ts";
+import { changeLines, leftDataLines, summaryLine } from "./plan-view.ts";
 
 const traceIdOf = ({ created }: Apply): string => created?.trace?.traceId ?? "";
 
@@ -96,14 +97,15 @@ export const undo = defineCommand({
     ...waitOptions,
     dryRun: flag("Only show what would change."),
     replaceRootDisk: flag("Accept that VMs lose their persistent root disks to get their earlier images."),
-    deleteDisks: flag("Delete the apply's new VMs also if they have persistent disks. Otherwise, those are stopped."),
+    ...consentOptions,
+    deleteData: repeated("NAME", "Delete this new VM with its persistent disks. Otherwise, it is stopped.", anyText),
     ...changeOptions,
   },
   examples: { "Return to what ran before the last apply": "blixard undo --wait" },
   async run(context, { id = "" }, options) {
     const { node, io, printer } = context;
-    const { dryRun, replaceRootDisk, deleteDisks, operationId = io.randomHex(16) } = options;
-    const request = { id, operationId, dryRun, replaceRootDisk, deleteDisks };
+    const { dryRun, replaceRootDisk, operationId = io.randomHex(16) } = options;
+    const request = { id, operationId, dryRun, replaceRootDisk, ...consentOf(options) };
     const response = await waitForAnswer(context, "the undo", (call) =>
       node.client(ApplyService).undoApply(request, call),
     );
@@ -117,6 +119,7 @@ export const undo = defineCommand({
       printable(`This would undo apply ${apply?.id} of ${apply?.file} by ${apply?.created?.caller}:`),
       ...changes.flatMap((change) => changeLines(change, printer.style)),
       summaryLine(changes, plan?.unchanged ?? 0, "planned"),
+      ...leftDataLines(changes, "undo"),
       ...(plan?.warnings.map(printable) ?? []),
     ]);
   },

@@ -118,14 +118,28 @@ export function pendingLines({ unsettledVms }: ApplyPlan): readonly string[] {
 
 /** A diff plans as if the user had accepted all costs. These lines name the options that accept them. */
 export function neededOptionLines({ changes, restartReason }: ApplyPlan): readonly string[] {
-  const options = changes
-    .filter(({ lostDisks }) => lostDisks.length > 0)
-    .map(({ action }) => (action === "delete" ? "--delete-disks" : "--replace-root-disk"));
+  const { deleted = [], replaced = [] } = Object.groupBy(
+    changes.filter(({ lostDisks }) => lostDisks.length > 0),
+    ({ action }) => (action === "delete" ? "deleted" : "replaced"),
+  );
+  const { volumes = [], vms = [] } = Object.groupBy(deleted, ({ kind }) => (kind === "vm" ? "vms" : "volumes"));
+  const deleting = (some: readonly PlannedChange[]): string =>
+    `--delete-disks, or ${some.map(({ name }) => `--delete-data ${name}`).join(" ")}`;
   return [
-    ...Array.from(new Set(options), (option) => `The apply needs ${option}, because it loses data.`),
-    ...changes
-      .filter(({ swapsVolume }) => swapsVolume)
-      .map((change) => printable(`The apply needs --swap-volumes, because ${subjectOf(change)} gets other data.`)),
+    ...(replaced.length === 0 ? [] : ["The apply needs --replace-root-disk, because it loses data."]),
+    ...(vms.length === 0 ? [] : [printable(`The apply needs ${deleting(vms)}, because it loses data.`)]),
+    ...(volumes.length === 0 ? [] : [printable(`Volumes with data stay, unless the apply has ${deleting(volumes)}.`)]),
+    ...leftDataLines(changes, "apply"),
     ...(restartReason === "" ? [] : [printable(`The apply needs --restart: ${restartReason}.`)]),
   ];
+}
+
+export function leftDataLines(changes: readonly PlannedChange[], command: "apply" | "undo"): readonly string[] {
+  return changes
+    .filter(({ swapsVolume }) => swapsVolume)
+    .map((change) => {
+      const named = change.leftData.map((name) => ` --leave-data ${name}`).join("");
+      const options = `--swap-volumes${named && `, or${named}`}`;
+      return printable(`The ${command} needs ${options}, because ${subjectOf(change)} gets other data.`);
+    });
 }

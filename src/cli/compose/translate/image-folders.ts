@@ -1,6 +1,6 @@
 /** Finds the folders in which a service keeps data although its file mounts nothing there. Pure. */
 import { posix } from "node:path";
-import { SYSTEM_PATH } from "#model/vm/vm-disk.ts";
+import { isWithin, mayHoldData } from "#model/vm/program-data.ts";
 import { textOf, textsOf, valueAt } from "../read/value.ts";
 import { shortNameOf } from "./names.ts";
 import type { Service } from "./services.ts";
@@ -25,8 +25,6 @@ const DATA_OF_IMAGES: readonly (readonly [RegExp, string])[] = [
   [/^clickhouse-server$/, "/var/lib/clickhouse"],
 ];
 const SERVER_COMMAND = /^(?:-|(?:postgres|mysqld|mariadbd|mongod|server)$)/;
-/** Many images of programs without data declare these, to keep their writes out of the container's layer. */
-const TEMPORARY_PATH = /^\/(?:tmp|run|var\/(?:run|tmp|cache))(?:\/|$)/;
 
 /** An outer folder comes before those inside it. @param declared with `VOLUME`, as far as that is known */
 export function dataFoldersOf(
@@ -34,7 +32,7 @@ export function dataFoldersOf(
   mounts: readonly Mounted[],
   declared: readonly string[],
 ): readonly string[] {
-  const lasting = declared.filter((path) => !TEMPORARY_PATH.test(path) && !SYSTEM_PATH.test(path));
+  const lasting = declared.filter(mayHoldData);
   return [...knownFolderOf(service, mounts), ...lasting]
     .filter((path) => !hasMountFor(service, mounts, path))
     .toSorted();
@@ -60,8 +58,4 @@ export function hasMountFor(service: Service, mounts: readonly Mounted[], folder
 function withTmpfs({ value }: Service, mounts: readonly Mounted[]): readonly Mounted[] {
   const paths = textsOf(value, "tmpfs").map((text) => posix.resolve("/", text.replace(/:.*/s, "")));
   return [...mounts, ...paths.map((path) => ({ kind: "tmpfs", path }) as const)];
-}
-
-function isWithin(inner: string, outer: string): boolean {
-  return `${inner}/`.startsWith(`${outer}/`);
 }

@@ -6,7 +6,7 @@ import { entriesOf, flagOf, itemsOf, textOf, textsOf, type Value, valueAt } from
 import type { Machine } from "./machines.ts";
 import { externalNameOf } from "./mounts.ts";
 import { objectName } from "./names.ts";
-import { SERVICE_LABEL } from "./ports.ts";
+import { SERVICE_LABEL } from "#model/compose-labels.ts";
 import { networkOwnerOf, type Service } from "./services.ts";
 import type { Table } from "./tables.ts";
 import type { Translation } from "./translation.ts";

@@ -19,6 +19,7 @@ import { objectName } from "./names.ts";
 import type { Service } from "./services.ts";
 import type { Table } from "./tables.ts";
 import type { Translation } from "./translation.ts";
+import { SERVICE_LABEL } from "#model/compose-labels.ts";
 
 export interface Port extends PublishedPort {
   readonly service: Service;
@@ -75,8 +76,6 @@ export function refuseSharedPorts({ report }: Translation, ports: readonly Port[
       );
   }
 }
-
-export const SERVICE_LABEL = "compose.service";
 
 function declareService(translation: Translation, machine: Machine, suffix: string, origin: Origin): Table {
   const table = translation.declare("service", `${machine.name}-${suffix}`, origin, machine.name);

@@ -1,5 +1,7 @@
 /** Translates a Compose project into the tables of a TOML file. Begin here. */
 import { formatDuration, parseSize } from "#base/quantity.ts";
+import { DATA_LABEL, SERVICE_LABEL } from "#model/compose-labels.ts";
+import { FOREIGN_VOLUMES } from "#model/vm/program-data.ts";
 import { vmFields } from "#model/vm/vm-fields.ts";
 import { isOnEveryMachine } from "#model/vm/vm-network.ts";
 import { tableFormats } from "../../file/file-format.ts";
@@ -11,15 +13,7 @@ import { type Machine, planMachines, planOrder, planStartOrder } from "./machine
 import { type Mount, planMounts } from "./mounts.ts";
 import { objectName, programName } from "./names.ts";
 import { aliasesOf, declareNetwork, extraHostsOf, hostnameOf, isSealed, type Member, networksOf } from "./networks.ts";
-import {
-  declareRoutes,
-  type Port,
-  publishByServices,
-  publishedText,
-  readPorts,
-  refuseSharedPorts,
-  SERVICE_LABEL,
-} from "./ports.ts";
+import { declareRoutes, type Port, publishByServices, publishedText, readPorts, refuseSharedPorts } from "./ports.ts";
 import { addCheck, addProgram, wholeMebibytes } from "./programs.ts";
 import { type Condition, readServices, restartsAlways, restartsOnFailure, type Service } from "./services.ts";
 import { type Line, Table } from "./tables.ts";
@@ -34,10 +28,6 @@ const KERNEL_BYTES = 128 * MEBIBYTE;
 const USUAL_PATIENCE_MS = 90_000;
 /** This is the default of `boot_timeout` without KVM, so adding it never shortens the time. */
 const BOOT_MS = 600_000;
-/** The main program mounts every volume of its VM. It gets those here that only other programs have asked for. */
-const FOREIGN_VOLUMES = "/.volumes";
-/** It has the name of the Compose project. */
-const DATA_LABEL = "compose.data";
 
 interface Plans {
   readonly services: readonly Service[];

@@ -138,6 +138,7 @@ export function createApplyRequests(options: ApplyRequestOptions) {
     const cause = { ...input, id: idOf(newId()), operationId: "", items };
     const record = {
       ...newRecord(options, cause, plan.projects),
+      header: { ...header, ...plan.consent },
       appliedFrom: plan.appliedFrom,
       project: input.project ?? "",
     };
@@ -177,7 +178,9 @@ export function createApplyRequests(options: ApplyRequestOptions) {
     const earlier = byObject(await parts.readItems(firstIdOf(undone), "earlier", { signal }));
     const { items, notes } = planRollback(view(), [...earlier.values()], authorshipOf(undone));
     const isInProgress = isRunning(undone.apply);
-    const header = headerOfRollback(isInProgress ? undone.header : { ...request, name: undone.header.name });
+    // Like a diff, a dry run shows what needs consent.
+    const accepted = request.dryRun ? { ...request, swapVolumes: true, leaveData: [] } : request;
+    const header = headerOfRollback(undone.header.name, accepted);
     const lost = isInProgress ? [] : findLost(view(), items).map((item) => titleOfObject(item.earlier.object));
     if (lost.length > 0) {
       const message = `apply ${undone.apply.id} has deleted ${listFirst(lost, NAMED_OBJECTS)} with data`;
@@ -191,14 +194,19 @@ export function createApplyRequests(options: ApplyRequestOptions) {
       appliedFrom: "",
       items,
       isPruning: false,
+      isRollback: isInProgress,
       timeMs: clock.now(),
     };
     const planned = await planRecord({ ...planning, turns: createTurns(clock, signal) });
     const plan = { ...planned, warnings: [...notes, ...planned.notes] };
     if (request.dryRun) return { plan, record: undone, changes: [] };
-    if (isInProgress) return answer(undefined, await turnBack(options, undone.apply.id, id, principal, signal), signal);
+    const exact = { ...header, ...plan.consent };
+    if (isInProgress) {
+      const undoer = { undoneBy: id, undoConsent: exact };
+      return answer(undefined, await turnBack(options, undone.apply.id, undoer, principal, signal), signal);
+    }
     if (planned.refusal !== undefined) throw planned.refusal;
-    const fresh = newRecord(options, { id, operationId, principal, header, items }, undone.apply.projects);
+    const fresh = newRecord(options, { id, operationId, principal, header: exact, items }, undone.apply.projects);
     const undoing = withApply({ ...fresh, appliedFrom: undone.appliedFrom }, { undoes: undone.apply.id });
     const record = { ...undoing, apply: withNotes(undoing.apply, notes) };
     if (!hasWork(plan, record))
@@ -357,7 +365,7 @@ function supersedeFailures(
 function turnBack(
   { store, cache, clock }: ApplyRequestOptions,
   id: string,
-  undoneBy: string,
+  undoer: Pick<StoredApply, "undoneBy" | "undoConsent">,
   principal: Principal,
   signal: AbortSignal,
 ): Promise<string> {
@@ -370,7 +378,7 @@ function turnBack(
       message: `${describePrincipal(principal)} has undone it`,
       code: "CANCELLED",
     });
-    const next = { ...turnedBack(record, { failure }), author: authorOf(principal), undoneBy };
+    const next = { ...turnedBack(record, { failure }), author: authorOf(principal), ...undoer };
     const { succeeded, revision } = await store.transact(rewrite(cache.snapshot(), next), { signal });
     await readBack(cache, clock, revision, signal);
     return succeeded ? { value: id } : undefined;

@@ -87,6 +87,7 @@ export async function planNow(context: ApplyContext, given: Goal, phase: "conver
       project: record.project,
       appliedFrom: given.isRollback || record.apply.undoes !== "" ? "" : record.appliedFrom,
       isPruning,
+      isRollback: given.isRollback,
       view: view(),
       caller: journal.callerNow(),
       timeMs: clock.now(),

@@ -18,7 +18,6 @@ import {
   type EarlierRecord,
   type EarlierRecordSchema,
 } from "#gen/store/blixard/store/v1/apply_pb.ts";
-import { hasLastingData } from "#disks/rules/vm-disk-sets.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { backupPolicyKind } from "#kinds/declared/backup/backup-policy.ts";
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
@@ -36,12 +35,17 @@ import { archiveOfVolume } from "#model/image/file-archives.ts";
 import { imageOfVm, versionKey } from "#model/image/image.ts";
 import { qualifiedName } from "#model/project.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
-import type { VmIntent } from "#model/vm/vm.ts";
+import type { VmIntent, VmSpec } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { declareObject } from "../plan-objects.ts";
 import type { Authorship } from "./authorship.ts";
 import { listFirst } from "#model/names.ts";
+import { splitVolume } from "#model/vm/vm-disk.ts";
+import { fixedAddressOf, fixedPortsOf } from "#model/vm/vm-network.ts";
+import { type Consent, type ConsentFields, consentOf, NO_CONSENT } from "../consent.ts";
+import { disksWithData } from "../image-data.ts";
+import { hasSameContent } from "#base/same-content.ts";
 
 export type EarlierItem = ApplyItemRecord & { readonly earlier: EarlierRecord & { readonly object: ObjectName } };
 
@@ -202,12 +206,28 @@ export function planRollback(view: StoreView, all: readonly EarlierItem[], autho
     const other = whoHasChanged(found, item, authorship);
     if (other !== undefined)
       notes.push(`${titleOfObject(object)} stays as it is, because ${other} has changed it since.`);
-    const stays = isNew ? KEPT_KINDS.has(object.kind) || hasRunOnce(found) : object.kind === volumeKind.name;
-    if (stays && other === undefined) kept.push(titleOfObject(object));
-    return other === undefined && !stays ? [withCountKept(item, found, authorship)] : [];
+    if (other !== undefined) return [];
+    if (!isNew && object.kind === volumeKind.name && "object" in found) {
+      const labelled = withSpecKept(item, found);
+      if (!hasSameContent(labelled.declaration?.content, item.declaration?.content)) kept.push(titleOfObject(object));
+      return [labelled];
+    }
+    const stays = isNew && (KEPT_KINDS.has(object.kind) || hasRunOnce(found));
+    if (stays) kept.push(titleOfObject(object));
+    return stays ? [] : [withCountKept(item, found, authorship)];
   });
   const ofKept = `These keep their changes, because data is never rolled back: ${listFirst(kept, NAMED_OBJECTS)}.`;
   return { items, notes: kept.length === 0 ? notes : [ofKept, ...notes] };
+}
+
+/** Only the labels of a volume go back. They say to which service it belongs. */
+function withSpecKept(item: EarlierItem, { kind, object }: Extract<Stored, { kind: Kind }>): EarlierItem {
+  const { content } = item.declaration ?? {};
+  const metadata = { ...object.metadata, labels: content?.case === "object" ? content.value.labels : {} };
+  return {
+    ...item,
+    declaration: declareObject(kind, { ...object, metadata }, (field) => readField(object.spec, field)),
+  };
 }
 
 /** Somebody may have scaled the group since. A declaration without a count keeps the present one. */
@@ -258,39 +278,79 @@ function hasFailed(release: Release | undefined): boolean {
   return release?.state === ReleaseState.FAILED || release?.state === ReleaseState.CANCELLED;
 }
 
-export function headerOfRollback({
-  name,
-  replaceRootDisk,
-  deleteDisks,
-}: Pick<ApplyHeader, "name" | "replaceRootDisk" | "deleteDisks">) {
-  return create(ApplyHeaderSchema, { name, replaceRootDisk, deleteDisks, swapVolumes: true, restart: true });
+/** What the user has accepted for an apply does not hold for its way back. So only an undo has any consent. */
+export function headerOfRollback(name: string, accepted: UndoConsent | undefined): ApplyHeader {
+  const { deleteDisks, deleteData, swapVolumes, leaveData } = accepted ?? NO_CONSENT;
+  const consent = {
+    deleteDisks,
+    deleteData,
+    swapVolumes,
+    leaveData,
+    replaceRootDisk: accepted?.replaceRootDisk ?? false,
+  };
+  return create(ApplyHeaderSchema, { name, ...consent, restart: true });
 }
 
-/** Returns the part of a planner's input that leads back. `order` has the object of each position in its problems. */
-export function declareRollback(view: StoreView, items: readonly EarlierItem[], { deleteDisks }: ApplyHeader) {
-  const wanted = items.map((item) => withDisksKept(view, item, deleteDisks));
+type UndoConsent = ConsentFields & Pick<ApplyHeader, "replaceRootDisk">;
+
+/**
+ * Returns the part of a planner's input that leads back. `order` has the object of each position in its problems.
+ * The `postponed` VMs return in a later plan, when the trash has given them back or their deletion has ended.
+ */
+export function declareRollback(
+  view: StoreView,
+  items: readonly EarlierItem[],
+  { header, postponed }: { readonly header: ApplyHeader; readonly postponed: readonly EarlierItem[] },
+) {
+  const retired = retireNewVms(view, [...items, ...postponed], consentOf(header));
+  const wanted = items.map((item) => retired.get(item) ?? withDisksKept(view, item));
   const declared = wanted.flatMap(({ declaration, earlier }) => (declaration ? { declaration, earlier } : []));
   const removed = wanted.filter(({ declaration }) => declaration === undefined).map(({ earlier }) => earlier.object);
   return {
     declarations: declared.map(({ declaration }) => declaration),
     earlier: declared.map(({ earlier }) => earlier),
     removed,
+    retired: new Set(retired.keys().map(({ earlier }) => pathOf(earlier.object))),
     order: [...declared.map(({ earlier }) => earlier.object), ...removed],
   };
 }
 
-/** A VM keeps the disks that it has got. A new one with data is only stopped, unless the user accepts the loss. */
-function withDisksKept(view: StoreView, item: EarlierItem, deleteDisks: boolean): EarlierItem {
+/** A new VM with data is only stopped, unless the user accepts the loss. It gives up what the others may need again. */
+function retireNewVms(
+  view: StoreView,
+  items: readonly EarlierItem[],
+  { mayDelete }: Consent,
+): ReadonlyMap<EarlierItem, EarlierItem> {
+  const returning = items.flatMap(({ earlier }) => earlier.version?.vm ?? []);
+  const needed = new Set(returning.flatMap(({ volumes }) => volumes.map((text) => splitVolume(text).name)));
+  const retired = new Map<EarlierItem, EarlierItem>();
+  for (const item of items.filter(({ declaration }) => declaration === undefined)) {
+    const { object } = item.earlier;
+    const found = findStored(view, object);
+    if (found === undefined || !("intent" in found)) continue;
+    const { intent } = found;
+    if (!intent.spec.protect && (mayDelete(object) || disksWithData(view, intent).length === 0)) continue;
+    const { network, volumes, programs } = intent.spec;
+    const hasClaims = fixedPortsOf(network).length > 0 || fixedAddressOf(network) !== undefined;
+    const isFree = (text: string): boolean => !needed.has(splitVolume(text).name);
+    const spec: VmSpec = {
+      ...intent.spec,
+      ...(hasClaims && returning.length > 0 && { readyPort: 0, network: { kind: "none" } }),
+      volumes: volumes.filter(isFree),
+      programs: programs.map((program) => ({ ...program, volumes: program.volumes.filter(isFree) })),
+    };
+    const { id, ...stopped } = captureVm(view, { ...intent, spec, release: undefined, desiredState: "stopped" });
+    retired.set(item, itemOf({ ...object, id }, stopped));
+  }
+  return retired;
+}
+
+/** A VM keeps the disks that it has got. */
+function withDisksKept(view: StoreView, item: EarlierItem): EarlierItem {
   const { declaration, earlier } = item;
   const found = findStored(view, earlier.object);
-  if (found === undefined || !("intent" in found)) return item;
+  if (declaration === undefined || found === undefined || !("intent" in found)) return item;
   const { intent } = found;
-  if (declaration === undefined) {
-    const hasData = hasLastingData({ ...intent.spec, ...(intent.imageDiskBytes === 0 && { rootDisk: "ephemeral" }) });
-    if (!intent.spec.protect && (deleteDisks || !hasData)) return item;
-    const { id, ...stopped } = captureVm(view, { ...intent, release: undefined, desiredState: "stopped" });
-    return itemOf({ ...earlier.object, id }, stopped);
-  }
   const { content } = declaration;
   if (content.case !== "vm" || content.value.spec === undefined) return item;
   const { disks, diskSizeBytes } = vmSpecToMessage(intent.spec);

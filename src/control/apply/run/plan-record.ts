@@ -24,6 +24,8 @@ export interface RecordPlanning extends Pick<StoredApply, "header" | "project" |
   readonly caller: Caller;
   readonly items: readonly ApplyItemRecord[];
   readonly isPruning: boolean;
+  /** See `ApplyInput`. */
+  readonly isRollback: boolean;
   readonly timeMs: number;
   readonly turns: Turns;
 }
@@ -48,6 +50,7 @@ export async function planRecord(planning: RecordPlanning): Promise<RecordPlan> 
     header: { ...planning.header, deferPruning: !planning.isPruning },
     project: planning.project || undefined,
     appliedFrom: planning.appliedFrom,
+    isRollback: planning.isRollback,
   };
   async function plan(input: ApplyInput, notes: readonly string[]): Promise<RecordPlan> {
     return { ...(await planApply(view, input, timeMs, turns)), reservedAddresses: reserveAddresses(input), notes };
@@ -62,11 +65,17 @@ export async function planRecord(planning: RecordPlanning): Promise<RecordPlan> 
   let left = items.filter((item) => !lost.has(item) && !ending.has(item));
   let refusal = notes[0] === undefined ? undefined : new BlixardError("APPLY_NOT_UNDOABLE", notes[0].slice(0, -1));
   for (let attempt = 1; ; attempt++) {
-    const { order, ...declared } = declareRollback(view, left, planning.header);
+    const { order, ...declared } = declareRollback(view, left, { ...planning, postponed: [...lost, ...ending] });
     const planned = await plan({ ...common, ...declared }, notes);
     const refused = new Map(planned.problems.map((problem) => [order[problem.declaration ?? -1], problem]));
-    if (refused.size === 0 || refused.has(undefined) || attempt === MAXIMUM_ATTEMPTS)
-      return { ...planned, waits: [...planned.waits, ...waits], refusal };
+    if (refused.size === 0 || refused.has(undefined) || attempt === MAXIMUM_ATTEMPTS) {
+      const stopped = order.filter((object) => declared.retired.has(pathOf(object)));
+      notes.push(
+        ...stopped.map((object) => `${titleOfObject(object)} is only stopped, so that its disks keep their data.`),
+        ...planned.dataNotes.map((note) => `On the way back, ${note}. No data is deleted.`),
+      );
+      return { ...planned, notes, waits: [...planned.waits, ...waits], refusal };
+    }
     for (const item of left) {
       const problem = refused.get(item.earlier.object);
       if (problem === undefined) continue;
@@ -95,7 +104,8 @@ export function explainStay(
   const message = `${title} cannot go back: ${problem.message}`;
   const code = REFUSALS.find((each) => each === problem.code);
   const hint = code ? (problem.hint ?? "") : "Remove the cause, and undo it again. Or apply an earlier file.";
-  return { note: `${message}.`, error: new BlixardError(code ?? "APPLY_NOT_UNDOABLE", message, { hint }) };
+  const note = code === "DISK_WOULD_BE_LOST" ? `${message}. ${hint}` : `${message}.`;
+  return { note, error: new BlixardError(code ?? "APPLY_NOT_UNDOABLE", message, { hint }) };
 }
 
 export function isImage({ kind }: Pick<ObjectName, "kind">): boolean {

@@ -19,6 +19,8 @@ import { PHASES } from "./phases.ts";
 import { type Failure, STALL_LIMIT_MS } from "./plan-next.ts";
 import { findLost, planImportedVersions } from "./plan-record.ts";
 import { planCancellations } from "./plan-report.ts";
+import { isWanted, volumesOf } from "#disks/rules/vm-volumes.ts";
+import type { Vm } from "#model/vm/vm.ts";
 
 /** @throws BlixardError NOT_LEADER, STORE_* */
 export async function runApply(context: ApplyContext): Promise<void> {
@@ -64,7 +66,8 @@ async function rollBack(context: ApplyContext): Promise<void> {
   const { journal, view } = context;
   const record = journal.record();
   const { items, notes } = planRollback(view(), journal.earlier(), authorshipOf(record));
-  const earlier: Goal = { header: headerOfRollback(record.header), items, isRollback: true, notes, isPartial: false };
+  const header = headerOfRollback(record.header.name, record.undoConsent);
+  const earlier: Goal = { header, items, isRollback: true, notes, isPartial: false };
   for (const step of planCancellations(view(), record)) await journal.write([step], new Set());
   let result = await undoPhases(context, earlier);
   // What is still in the trash may need a port or a volume that only the deletion of its successor has freed.
@@ -96,7 +99,15 @@ async function awaitDeletions({ journal, view, clock, signal }: ApplyContext): P
       : ownerOf(view(), vm) === undefined,
   );
   const intervalMs = intervalMsOf(leaving.length);
-  const isLeft = (): boolean => leaving.some(({ intent }) => view().intents.has(intent.id));
+  // A new VM with disks of its own is only stopped, and gives its volumes up.
+  const stopped = vms.filter(
+    ({ intent }) => intent.desiredState === "stopped" && authorship.includes(intent.operations[0]),
+  );
+  const detaches = (vm: Vm | undefined): boolean =>
+    vm !== undefined && volumesOf(vm).some((disk) => !isWanted(vm.intent, disk));
+  const isLeft = (): boolean =>
+    leaving.some(({ intent }) => view().intents.has(intent.id)) ||
+    stopped.some(({ intent }) => detaches(view().vm(intent.id)));
   for (let waitedMs = 0; isLeft() && waitedMs < STALL_LIMIT_MS; waitedMs += intervalMs)
     await clock.delay(intervalMs, signal);
 }

@@ -1,0 +1,12 @@
+/** The labels by which the cluster recognises what a Compose file has declared. */
+
+/** A VM, a group or a job has its own name in this label. */
+export const SERVICE_LABEL = "compose.service";
+/** A VM with volumes has the name of its stack in this label. */
+export const DATA_LABEL = "compose.data";
+/** A volume has its key in this label, unless its name is the key. See `cli/compose/translate/volume-names.ts`. */
+export const VOLUME_KEY_LABEL = "compose.key";
+
+export function keyOfVolume({ name, labels }: { name: string; labels: Readonly<Record<string, string>> }): string {
+  return labels[VOLUME_KEY_LABEL] ?? name;
+}
