@@ -7,8 +7,8 @@
  * Kept disks are hard links, and the VM's description changes last. So every step can be repeated after a crash.
  *
  * Only containers and the VMs of groups and jobs get a fresh ephemeral root disk at every boot. Other systems reboot to
- * finish an update or their first boot, and would repeat that forever. A VM with two copies keeps its root disk, too. A
- * copy covers all disks together, so each restart would leave its volumes with one copy until the second had caught up.
+ * finish an update or their first boot, and would repeat that forever. A copy covers all disks together, so such a VM
+ * has one copy after each boot, until the second has got the new root disk.
  *
  * A disk is replaced only if the assignment has a later time of request than the disk, never because the image differs:
  * a restored store may name an older image.
@@ -114,13 +114,10 @@ export async function findVolumeCarriage(
 
 /**
  * Returns whether a boot begins with the image's files, as a new container does. Other guests reboot to finish an update
- * or their first boot. With two copies, a new root disk would end the complete copy, which also protects the volumes.
+ * or their first boot.
  */
-export function bootsFromFreshRoot({ spec, image, arriving, copy, startsFresh = false }: LaunchRequest): boolean {
-  const hasOneCopy = spec.diskCopies === 1 && copy === undefined;
-  return (
-    spec.rootDisk === "ephemeral" && (startsFresh || isContainerImage(image)) && hasOneCopy && arriving === undefined
-  );
+export function bootsFromFreshRoot({ spec, image, arriving, startsFresh = false }: LaunchRequest): boolean {
+  return spec.rootDisk === "ephemeral" && (startsFresh || isContainerImage(image)) && arriving === undefined;
 }
 
 /** The VM must have no saved memory of its own. Its snapshots keep their other disks. */

@@ -23,11 +23,19 @@ scenario("each boot has a fresh root disk, and a guest that continues keeps its 
   assert.notEqual(scene.foundOn("own"), EMPTY);
 });
 
-scenario("a restart does not cost a volume its complete copy", async (scene) => {
-  await scene.importImage("disk");
-  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
-  const { diskCopy } = await scene.createVm("app", { ...CONTAINER, volumes: ["data"] });
-  assert.equal(diskCopy?.state, "complete");
-  await scene.change("restart", "app");
-  assert.deepEqual((await scene.vm("app")).diskCopy, diskCopy);
-});
+scenario(
+  "with two copies, the root disk is fresh after a restart and a failover, and the volume is not",
+  async (scene) => {
+    await scene.importImage("disk");
+    await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
+    await scene.createVm("app", { ...CONTAINER, volumes: ["data"] });
+    await scene.change("restart", "app");
+    assert.deepEqual([scene.boots, scene.foundOn("root")], [2, EMPTY]);
+    assert.equal((await scene.vm("app")).diskCopy?.state, "complete");
+
+    (await scene.machineOf("app")).powerOff();
+    await scene.until("the failover", () => scene.boots === 3);
+    assert.equal(scene.foundOn("root"), EMPTY);
+    assert.notEqual(scene.foundOn("data"), EMPTY);
+  },
+);
