@@ -83,3 +83,15 @@ test("a volume begins with the files of a folder once, and grows; a private port
   assert.equal(stderr, "");
   assert.equal(await vm.shell("cat /data/same"), "new\n");
 });
+
+test("files without an owner, as from Windows and macOS, go to the program's user", async (t) => {
+  if (!hasRoot(t)) return;
+  await using node = await TestNode.start();
+  await importShellImage(node, "db", { version: "1", script: "sleep 1000" });
+  await mkdir(join(node.directory, "old", "base"), { recursive: true });
+  for (const name of ["base/rows", ".blixard-unowned"]) await writeFile(join(node.directory, "old", name), "");
+  const { exitCode, stderr } = await applyAt(node).apply(`${FILE}user = "1234:56"\n`, "--wait");
+  assert.equal(exitCode, 0, stderr);
+  const listing = await new ContainerVm(node, "db").shell("cd /data; find . -exec stat -c '%n %u:%g' {} +");
+  assert.equal(listing, ". 1234:56\n./base 1234:56\n./base/rows 1234:56\n");
+});

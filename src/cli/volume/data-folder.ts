@@ -1,6 +1,9 @@
 /**
  * Reads a folder with the data of a program as a tar archive, with its owners, modes, times and links. Names are bytes,
  * because they need not be UTF-8.
+ *
+ * Docker Desktop hides the owners of Windows and macOS from a container, and Windows has no modes. So an archive from there
+ * has a marker, and the guest gives its files to the program (`images/demo/mounts`).
  */
 import type { BigIntStats } from "node:fs";
 import { lstat, open, opendir, readdir, readlink, stat } from "node:fs/promises";
@@ -32,6 +35,15 @@ const MODE_BITS = 0o7777n;
 const TYPES = { file: "0", hardLink: "1", link: "2", folder: "5", pipe: "6", longTarget: "K", longName: "L" } as const;
 const END = Buffer.alloc(2 * TAR_BLOCK_BYTES);
 
+const UNOWNED_MARKER: Entry = {
+  name: Buffer.from("./.blixard-unowned"),
+  header: { type: TYPES.file, sizeBytes: 0 },
+  target: undefined,
+  version: "",
+};
+/** As in Docker Desktop, each file from Windows can be executed. */
+const MODE_FROM_WINDOWS = 0o755;
+
 /** @throws errors of the file system, unless the folder is missing */
 export async function hasFiles(folder: string): Promise<boolean> {
   await using listing = await unlessMissing(opendir(folder));
@@ -39,9 +51,14 @@ export async function hasFiles(folder: string): Promise<boolean> {
 }
 
 /** @throws BlixardError FILE_UNUSABLE; errors of the file system; the signal's reason */
-export async function openDataFolder(folder: string, signal: AbortSignal): Promise<DataFolder> {
+export async function openDataFolder(
+  folder: string,
+  signal: AbortSignal,
+  platform: NodeJS.Platform = process.platform,
+): Promise<DataFolder> {
   const pathOf = (name: Buffer): Buffer => Buffer.concat([Buffer.from(`${folder}/`), name]);
-  const entries = await listEntries(pathOf, signal);
+  const found = await listEntries(pathOf, signal);
+  const entries = platform === "linux" ? found : [...found.map((each) => withoutOwner(each, platform)), UNOWNED_MARKER];
   const sumOf = (bytesOf: (entry: Entry) => number): number => entries.reduce((sum, each) => sum + bytesOf(each), 0);
   const paddedBytes = (bytes: number): number => bytes + tarPaddingBytes(bytes);
   return {
@@ -62,11 +79,18 @@ export async function openDataFolder(folder: string, signal: AbortSignal): Promi
         }
       } finally {
         // The parts of a database must be from one moment. A change also explains a file that has become shorter.
-        requireSame(folder, entries, await listEntries(pathOf, signal));
+        requireSame(folder, found, await listEntries(pathOf, signal));
       }
       yield END;
     },
   };
+}
+
+function withoutOwner(entry: Entry, platform: NodeJS.Platform): Entry {
+  const header = { ...entry.header, uid: 0, gid: 0 };
+  if (platform !== "win32") return { ...entry, header };
+  const target = entry.target && Buffer.from(entry.target.toString().replaceAll("\\", "/"));
+  return { ...entry, header: { ...header, mode: MODE_FROM_WINDOWS }, target };
 }
 
 function requireSame(folder: string, before: readonly Entry[], now: readonly Entry[]): void {
