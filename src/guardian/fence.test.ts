@@ -100,6 +100,15 @@ describe("the lease of a node", () => {
 });
 
 describe("a guest with a deadline of its own", () => {
+  it("is frozen if the fence cannot tell when that is, and the other guests keep their leases", async () => {
+    const { fence, frozen, pass } = createScene({ db: { deadlineMs: 5000 }, queue: { deadlineMs: 5000 }, web: "none" });
+    assert.throws(() => fence.setLease("db", { deadlineMs: Number.NaN }), /an assertion has failed/);
+    await pass(4999);
+    assert.deepEqual(frozen(), ["db"]);
+    await pass(1);
+    assert.deepEqual(frozen(), ["db", "queue"]);
+  });
+
   it("ignores the lease of the node, and thaws with a later deadline or with none", async () => {
     const { fence, frozen, pass, now } = createScene({ db: { deadlineMs: 5000 } });
     fence.setNodeLease({ deadlineMs: 1000, witnesses: [] });

@@ -6,6 +6,7 @@
  *
  * Deadlines are in the host's uptime, which (unlike timers) also advances during suspension.
  */
+import { assert } from "#base/assert.ts";
 import type { Clock } from "#base/clock.ts";
 import { NOT_NEEDED } from "#base/waiting.ts";
 import {
@@ -72,6 +73,7 @@ export function createFence({ clock, readUptimeMs, pollMs }: FenceOptions): Fenc
   }
 
   function thaw(guest: Held): void {
+    assert(guest.lease !== "node" || heldSinceMs !== undefined, "no guest thaws after its node's lease has ended");
     if (guest.freeze !== undefined && isFrozen(guest.freeze))
       report(guest, { ...guest.freeze, endTimeMs: clock.now() });
   }
@@ -85,9 +87,22 @@ export function createFence({ clock, readUptimeMs, pollMs }: FenceOptions): Fenc
       if (isFrozen(guest.freeze)) continue;
       const deadlineMs = deadlineOf(guest.lease);
       if (deadlineMs <= nowMs) report(guest, { startTimeMs: clock.now() });
-      else nextMs = Math.min(nextMs, deadlineMs);
+      else if (deadlineMs < nextMs) nextMs = deadlineMs;
     }
     checkAt(nextMs === Infinity ? nextMs : Math.min(nextMs, nowMs + pollMs), nowMs);
+    assertFenced(nowMs);
+  }
+
+  /** The guardian goes on after an error, so a guest that could outlive its lease is frozen first. */
+  function assertFenced(nowMs: number): void {
+    const isWatched = (deadlineMs: number): boolean => nowMs < deadlineMs && (timer?.dueMs ?? Infinity) <= deadlineMs;
+    let isFenced = true;
+    for (const guest of guests.values()) {
+      if (guest.lease === "none" || isFrozen(guest.freeze) || isWatched(deadlineOf(guest.lease))) continue;
+      isFenced = false;
+      report(guest, { startTimeMs: clock.now() });
+    }
+    assert(isFenced, "a guest runs only within its lease, and a timer is set for the end of that lease");
   }
 
   /** One timer serves all later deadlines, because each heartbeat moves them. */

@@ -45,6 +45,7 @@ const MAGIC = { request: 0x25609513, simpleReply: 0x67446698, structuredReply: 0
 const CHUNK = { none: 0, data: 1, hole: 2, blockStatus: 5, firstError: 2 ** 15 };
 const FIXED_NEWSTYLE = 1;
 const LAST_CHUNK = 1;
+const IO_ERROR = 5;
 const NO_SPACE = 28;
 const MAXIMUM_OPTION_BYTES = 2 ** 16;
 const MAXIMUM_PAYLOAD_BYTES = 2 ** 25 + 8;
@@ -258,7 +259,19 @@ function textOf(data: Buffer): string {
 
 function refused(errorNumber: number, message: string): BlixardError {
   if (errorNumber === NO_SPACE) return new BlixardError("DISK_FULL", "there is no space left for the disk");
-  return failed(new Error(`error ${errorNumber} ${message}`.trim()));
+  const text = `error ${errorNumber} ${message}`.trim();
+  return errorNumber === IO_ERROR ? ioError(text) : failed(new Error(text));
+}
+
+class DriveError extends Error {}
+
+/** The server is well, but its drive has failed this request. */
+export function ioError(text: string): BlixardError {
+  return failed(new DriveError(text));
+}
+
+export function isIoError(error: unknown): boolean {
+  return error instanceof BlixardError && error.cause instanceof DriveError;
 }
 
 function failed(cause: unknown): BlixardError {

@@ -347,6 +347,11 @@ export interface CopyStart {
   readonly earlierEpoch?: number | undefined;
 }
 
+export interface ScrubResult extends Pick<DiskDifference, "disk" | "bytes"> {
+  /** The drive of this side cannot read them. Absent: both sides can, and have different data. */
+  readonly unreadableSide?: "source" | "copy";
+}
+
 /** Resolves when the store answers. Until then a complete copy cannot end, and its host may return. */
 export type AwaitStore = (signal: AbortSignal) => Promise<unknown>;
 
@@ -376,7 +381,7 @@ export interface MachineDiskCopy {
    * @param isUrgent otherwise, it rests most of the time
    * @returns the disks that differ
    */
-  scrub(options: { readonly isUrgent: boolean }, signal: AbortSignal): Promise<readonly DiskDifference[]>;
+  scrub(options: { readonly isUrgent: boolean }, signal: AbortSignal): Promise<readonly ScrubResult[]>;
   /** Call this after the guest has ended. Undefined: the copy may differ, as after a crash. */
   atRest(): Promise<CopyAtRest | undefined>;
   /** Returns whether `end` may have something to do. */

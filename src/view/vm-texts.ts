@@ -100,14 +100,20 @@ export function diskCopyText({ diskCopy, nextDiskCopy, effectiveDiskCopies }: Vm
   if (state === "ended") return `none since ${timestampText(time)}: ${reason}${pause}`;
   const scrub = scrubText(diskCopy);
   const next = nextDiskCopy === undefined ? "" : `; it is being replaced by one on ${nextDiskCopy.nodeId}`;
-  return `${state === "complete" ? "complete" : "incomplete"} on ${nodeId} since ${timestampText(time)}${scrub && `; ${scrub}`}${next}`;
+  const isInDoubt = diskCopy.scrub?.differences.some(({ unreadableNodeId = nodeId }) => unreadableNodeId === nodeId);
+  const condition =
+    state !== "complete" ? "incomplete" : isInDoubt === true ? "differing (NOT protecting)" : "complete";
+  return `${condition} on ${nodeId} since ${timestampText(time)}${scrub && `; ${scrub}`}${next}`;
 }
 
 /** `compared 2026-01-01T12:00:00.000Z: 8 KiB of disk data differ`. Empty: there was no scrub. */
 export function scrubText({ scrub, scrubRequestTime }: VmDiskCopy): string {
   if (scrubRequestTime !== undefined) return "both copies are being compared";
   if (scrub === undefined) return "";
-  const found = scrub.differences.map(({ disk, bytes }) => `${approximateSize(bytes)} of disk ${disk} differ`);
+  const found = scrub.differences.map(({ disk, bytes, unreadableNodeId }) => {
+    const part = `${approximateSize(bytes)} of disk ${disk}`;
+    return unreadableNodeId === undefined ? `${part} differ` : `${unreadableNodeId} cannot read ${part}`;
+  });
   return `compared ${timestampText(scrub.time)}: ${found.join(", ") || "both copies are equal"}`;
 }
 

@@ -2,7 +2,7 @@
 import type { KindView } from "#kinds/kind.ts";
 import { titleOfObject } from "#kinds/object-errors.ts";
 import { isInVm, isSingleMachine, userOf, volumeKind, whyVmHasNoCopy } from "#kinds/declared/volume.ts";
-import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
+import { goodDiskCopy } from "#disks/rules/disk-copy.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { effectiveSpecOf } from "#disks/rules/vm-volumes.ts";
 import type { DeclaredObject } from "./steps.ts";
@@ -13,7 +13,7 @@ export function findMissingCopies(view: KindView, targets: readonly DeclaredObje
   if (isSingleMachine(view)) return [];
   const ofVms = vms
     .filter(({ intent, status }) => intent.desiredState === "running" && status.state === "running")
-    .filter((vm) => effectiveSpecOf(vm).diskCopies > 1 && completeDiskCopy(vm.placement) === undefined)
+    .filter((vm) => effectiveSpecOf(vm).diskCopies > 1 && goodDiskCopy(vm.placement) === undefined)
     .filter((vm) => !doesWithoutCopy(view, vm))
     .map((vm) => describe(`the disks of VM ${vm.intent.name}`, whyVmHasNoCopy(vm, [])));
   const ofVolumes = targets.flatMap((target) => {

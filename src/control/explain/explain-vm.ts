@@ -2,6 +2,7 @@
  * Explains where a VM is and why, from users' requests, the scheduler's decisions, exits of its guest, and events of
  * its nodes. Pure.
  */
+import { isInDoubt } from "#disks/rules/disk-copy.ts";
 import { olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
 import type { PlacementEvent, VmMove, VmMoveReason } from "#model/vm/vm-placement.ts";
 import { type VmExit, exitMeanings, isFaultOfGuest } from "#model/vm/vm-exit.ts";
@@ -162,8 +163,12 @@ function diskCopyEntry({ intent: { name }, placement }: Vm): readonly TimelineEn
   const { state, toNodeId, fromNodeId, timeMs, reason } = diskCopy;
   const entry = { timeMs, actor: `node ${fromNodeId}`, reasons: reason === "" ? [] : [reason], trace: undefined };
   switch (state) {
-    case "complete":
-      return [{ ...entry, kind: "copied", message: `${toNodeId} has a complete copy of its disks` }];
+    case "complete": {
+      if (!isInDoubt(diskCopy))
+        return [{ ...entry, kind: "copied", message: `${toNodeId} has a complete copy of its disks` }];
+      const message = `a scrub has found that the copy on ${toNodeId} differs, so it does not protect ${name}`;
+      return [{ ...entry, timeMs: diskCopy.scrub?.timeMs ?? timeMs, kind: "not_copied", message }];
+    }
     case "copying":
       return [
         { ...entry, actor: "leader", kind: "copying", message: `chose ${toNodeId} for a copy of the disks of ${name}` },

@@ -16,7 +16,7 @@ import { quorumOf } from "#model/cluster/consensus.ts";
 import { isFencing, hasStopped, type Node } from "#model/cluster/node.ts";
 import { listFirst } from "#model/names.ts";
 import type { AddressDrain } from "#model/network/network.ts";
-import { currentDiskCopy, nextDiskCopyOf } from "#disks/rules/disk-copy.ts";
+import { currentDiskCopy, isInDoubt, nextDiskCopyOf } from "#disks/rules/disk-copy.ts";
 import { olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
@@ -288,7 +288,10 @@ function judgeDiskCopy({ intent, placement, status }: Vm, last: VmDiskCopy, node
       `Start ${current.fromNodeId}, or end the drain, so that the VM can start here.`,
     );
   }
-  if (current?.state === "complete") return undefined;
+  if (current?.state === "complete")
+    return isInDoubt(current)
+      ? `${name} has no good second copy of its disks: a scrub has found differences`
+      : undefined;
   const isRunning = ["running", "migrating", "scheduled"].includes(status.state);
   if (current !== undefined) {
     const message = `the new disk copy of ${name} on ${current.toNodeId} is not complete yet`;

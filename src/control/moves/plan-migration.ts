@@ -1,5 +1,5 @@
 /** Decides whether a running VM can move to another node without a stop, and to which one. Pure. */
-import { beginDiskCopy, completeDiskCopy, endNextDiskCopy, nextDiskCopyOf } from "#disks/rules/disk-copy.ts";
+import { beginDiskCopy, completeDiskCopy, endNextDiskCopy, isInDoubt, nextDiskCopyOf } from "#disks/rules/disk-copy.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -8,7 +8,6 @@ import type { Node } from "#model/cluster/node.ts";
 import { findLack, isOtherClock, type Processor, processorOfGuest, TCG_CPU } from "#model/cluster/processor.ts";
 import { nodeNotFound } from "#model/not-found.ts";
 import type { TraceContext } from "#base/trace-context.ts";
-import { hasDifferences } from "#disks/rules/vm-disk-sets.ts";
 import { callOffMigration, currentMigration } from "#model/vm/vm-migration.ts";
 import { nextEpoch, type VmMigration, type VmMoveReason, type VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm } from "#model/vm/vm.ts";
@@ -72,7 +71,7 @@ export function drainTimeOf(view: StoreView, nodeId: string): number {
 /** On a copy that differs, the guest's disks would change under it. */
 function planSwap(placement: VmPlacement, from: Node, to: Node): VmMigration["swap"] {
   const copy = completeDiskCopy(placement);
-  if (copy === undefined || (copy.toNodeId === to.id && hasDifferences(copy))) return undefined;
+  if (copy === undefined || (copy.toNodeId === to.id && isInDoubt(copy))) return undefined;
   return from.apiAddress === undefined ? undefined : { fromAddress: from.apiAddress };
 }
 

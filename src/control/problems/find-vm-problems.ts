@@ -1,6 +1,6 @@
 /** Finds the problems of one VM. Whether a member or a run works is judged by its group or its job. Pure. */
 import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
-import { hasDifferences, olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
+import { olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
 import { warningsOf } from "#disks/rules/vm-volumes.ts";
 import { backupPolicyKind } from "#kinds/declared/backup/backup-policy.ts";
 import { newest } from "#kinds/declared/backup/backup-records.ts";
@@ -15,6 +15,7 @@ import { UNHEALTHY, type Vm } from "#model/vm/vm.ts";
 import { vmPath } from "#view/paths.ts";
 import { summarizeBackups } from "../backup/explain-backups.ts";
 import { isUnplaced } from "./absence.ts";
+import { findDifferingCopies } from "./find-copy-problems.ts";
 import {
   type Finding,
   grace,
@@ -38,7 +39,7 @@ const finders: readonly ((survey: Survey, vm: Vm) => OfVm | undefined)[] = [
   findFailedRelease,
   (survey, vm) => findCrashLoop(survey, vm) ?? findDown(survey, vm),
   findMissingCopy,
-  findDifferingCopies,
+  (_survey, vm) => findDifferingCopies(vm),
   findWarnings,
   findFailedBackup,
 ];
@@ -233,21 +234,6 @@ export function describeMissingCopy({ view }: Survey, nodeIds: readonly (string 
     nodeIds,
     sharedCause: { key: "copies", predicates: ["has no second copy", "have no second copy"] },
   } as const;
-}
-
-function findDifferingCopies(_survey: Survey, { intent: { name }, placement }: Vm): OfVm | undefined {
-  const copy = completeDiskCopy(placement);
-  if (copy === undefined || !hasDifferences(copy)) return undefined;
-  const disks = copy.scrub?.differences.map(({ disk }) => disk) ?? [];
-  return {
-    kind: "copies_differ",
-    severity: "warning",
-    title: `The copies of VM ${name} differ`,
-    reason: `A comparison has found that ${copy.fromNodeId} and ${copy.toNodeId} have different data on ${disks.join(", ")}`,
-    advice: `Check the disks of both machines. \`blixard vm get ${name}\` shows how much differs.`,
-    sinceMs: copy.scrub?.timeMs,
-    graceMs: grace.usualMs,
-  };
 }
 
 function findWarnings(_survey: Survey, vm: Vm): OfVm | undefined {

@@ -1,5 +1,5 @@
 /** Creates the scheduler's input from the store's view. Pure. */
-import { completeDiskCopy, currentDiskCopy, nextDiskCopyOf } from "#disks/rules/disk-copy.ts";
+import { currentDiskCopy, goodDiskCopy, nextDiskCopyOf } from "#disks/rules/disk-copy.ts";
 import { networkKind } from "#kinds/declared/network/network.ts";
 import { needsOf } from "#model/cluster/network-support.ts";
 import { findPortForOwnNetwork } from "#model/network/publication.ts";
@@ -78,7 +78,7 @@ export function pendingOf(view: StoreView, intent: VmIntent): PendingVm {
   const placement = view.placements.get(intent.id)?.value;
   // Only a VM that had a node before can have left a copy on one.
   const isFirst = (placement?.epoch ?? 0) === 0;
-  const copy = nextDiskCopyOf(placement) ?? completeDiskCopy(placement);
+  const copy = nextDiskCopyOf(placement) ?? goodDiskCopy(placement);
   const reservedNodeId = (copy ?? currentDiskCopy(placement))?.toNodeId;
   // Older disks have a directory of their own, so their node can get the VM or a copy. Otherwise, two nodes would wait for each other.
   const isLeaving = (nodeId: string): boolean =>

@@ -1,7 +1,7 @@
 /** Decides which VMs must move to another node, and why. Pure. */
 import type { Node } from "#model/cluster/node.ts";
 import { isLeased, LEASE_UNUSED } from "#disks/rules/copy-lease.ts";
-import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
+import { goodDiskCopy } from "#disks/rules/disk-copy.ts";
 import { judgeLostVm } from "#model/cluster/node-loss.ts";
 import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { COPY_DAMAGED } from "#disks/rules/vm-disk-sets.ts";
@@ -37,7 +37,7 @@ export function planMoves(
   return [...(vmIds === undefined ? onNode : onNode.intersection(vmIds))].flatMap((vmId) => {
     const reason = reasonToMove(view, node, vmId);
     if (reason === undefined) return [];
-    const diskCopy = completeDiskCopy(view.placements.get(vmId)?.value);
+    const diskCopy = goodDiskCopy(view.placements.get(vmId)?.value);
     // Nothing is lost while the second node is away, too.
     if (diskCopy !== undefined && !isAnswering(view.node(diskCopy.toNodeId))) return [];
     if (diskCopy !== undefined && damageOf(view, vmId, diskCopy) !== undefined) return [];
@@ -55,7 +55,7 @@ function reasonToMove(view: StoreView, node: Node, vmId: string): VmMoveReason |
 
 /** Its guest has ended or is frozen, and only a daemon could change that. One that runs stays with its silent daemon. */
 function isStranded(view: StoreView, { intent, placement }: Vm): boolean {
-  const copy = completeDiskCopy(placement);
+  const copy = goodDiskCopy(placement);
   if (copy === undefined || !isLeased(copy) || intent.desiredState !== "running") return false;
   const status = view.status(copy.toNodeId, intent.id)?.value;
   return status?.epoch === copy.epoch && status.reason === LEASE_UNUSED;

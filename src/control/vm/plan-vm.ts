@@ -7,7 +7,7 @@ import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { isGone } from "#model/cluster/node.ts";
 import { isReplaced } from "#model/cluster/node-loss.ts";
 import { expireWithOwner, type HasExpired, planDeletions } from "#disks/rules/disk-set.ts";
-import { completeDiskCopy, endDiskCopy } from "#disks/rules/disk-copy.ts";
+import { goodDiskCopy, endDiskCopy } from "#disks/rules/disk-copy.ts";
 import { newPlacement } from "#model/vm/move-vm.ts";
 import { newestOperation, roleOf } from "#model/vm/vm-assignments.ts";
 import { followDiskReports, hasReported, keepsFoundDisks, successorOf } from "#disks/rules/vm-disk-sets.ts";
@@ -100,7 +100,7 @@ function followDiskSets(
     placement = followDiskReports(placement, { ...report, nodeId }, { isDeleted: isEnding(vm), timeMs });
   }
   if (placement.diskSets.length === 0) return placement;
-  const copy = completeDiskCopy(placement);
+  const copy = goodDiskCopy(placement);
   const successor = successorOf(vm, copy !== undefined && damageOf(view, intent.id, copy) === undefined);
   const hasReports = successor.wantedCopies > 1 && hasReported(status);
   const diskSets = withoutUnreachable(view, planDeletions(placement.diskSets, successor, timeMs, hasExpired));

@@ -1,10 +1,10 @@
 /**
  * Gives VMs with two disk copies a second node. It begins a copy when the guest runs and has none. It replaces copies on
- * drained nodes, and ends those that are damaged or whose nodes have left.
+ * drained nodes, and ends those that are damaged, that differ, or whose nodes have left.
  * If a second node is lost, the first one ends the copy, and this loop begins another.
  */
 import { vmDiskCopyDiffering, vmDiskCopyMissing, vmOlderDisks } from "#gen/telemetry/metrics.ts";
-import { completeDiskCopy } from "../rules/disk-copy.ts";
+import { completeDiskCopy, goodDiskCopy } from "../rules/disk-copy.ts";
 import { olderDisksOf } from "../rules/vm-disk-sets.ts";
 import { recordsOf, toPlacementWrite } from "#store/writes/placement-write.ts";
 import { createDiskCopyPlanner, needsNextCopy, wantsDiskCopy } from "./plan-disk-copies.ts";
@@ -70,5 +70,5 @@ export function createDiskCopyReconciler(options: ReconcilerOptions, expiry: Exp
 }
 
 function lacksCopy(vm: Vm): boolean {
-  return wantsDiskCopy(vm) && completeDiskCopy(vm.placement) === undefined;
+  return wantsDiskCopy(vm) && goodDiskCopy(vm.placement) === undefined;
 }

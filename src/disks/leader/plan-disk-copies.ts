@@ -19,6 +19,7 @@ import type { PlacementRefusal, VmDiskCopy, VmPlacement } from "#model/vm/vm-pla
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import { planRepair } from "./plan-scrub.ts";
 import type { Expiry } from "#control/loop/expiry.ts";
 import { pendingOf, placementSnapshot } from "#control/scheduler/placement-snapshot.ts";
 import { damageOf } from "#control/scheduler/plan-moves.ts";
@@ -92,7 +93,10 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number, expiry: Expiry)
     if (vm?.placement === undefined || !wantsDiskCopy(vm)) return undefined;
     const { intent, placement, status } = vm;
     const current = currentDiskCopy(placement);
-    const ended = planEnd(view, placement, timeMs) ?? planGivingWay(view, intent, placement, timeMs);
+    const ended =
+      planRepair(vm, expiry, timeMs) ??
+      planEnd(view, placement, timeMs) ??
+      planGivingWay(view, intent, placement, timeMs);
     if (ended !== undefined) return { kind: "ended", placement: ended };
     if (current !== undefined && !needsNextCopy(view, placement)) return undefined;
     const from = view.node(placement.nodeId ?? "");

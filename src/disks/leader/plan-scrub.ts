@@ -1,11 +1,13 @@
 /**
- * Decides on a user's request to compare both copies of a VM's disks, or to make them equal again. Pure.
+ * Decides when both copies of a VM's disks are compared on request, and when a copy that differs is repaired. Pure.
  *
  * A repair is a new copy. The one that differed stays in the trash until a user purges it. So nothing is overwritten, a
  * user can still choose that version, and a copy that counts as complete is never changed behind the guest.
  */
 import { BlixardError } from "#base/errors.ts";
-import { completeDiskCopy, endDiskCopy } from "../rules/disk-copy.ts";
+import { approximateSize } from "#base/quantity.ts";
+import type { Expiry } from "#control/loop/expiry.ts";
+import { completeDiskCopy, endDiskCopy, hasUnreadableSource, isInDoubt, REPAIR_DELAY_MS } from "../rules/disk-copy.ts";
 import { hasDifferences } from "../rules/vm-disk-sets.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import { effectiveSpecOf } from "../rules/vm-volumes.ts";
@@ -28,7 +30,32 @@ export function planScrub(vm: Vm, repair: boolean, timeMs: number): VmPlacement 
   if (!hasDifferences(copy)) {
     throw conflict(`no differences are known for VM ${name}`, `Look for some: \`blixard vm scrub ${name} --wait\`.`);
   }
-  return endDiskCopy(placement, { reason: "a repair was requested", timeMs });
+  if (hasUnreadableSource(copy)) {
+    const message = `cannot repair the copy of VM ${name}: ${copy.fromNodeId} cannot read a part of the VM's own disks`;
+    throw conflict(message, `Move the VM to its copy: \`blixard vm migrate ${name} --node ${copy.toNodeId}\`.`);
+  }
+  const ended = endDiskCopy(placement, { reason: "a repair was requested", timeMs });
+  return { ...ended, diskSets: ended.diskSets.map((set) => ({ ...set, isDisputed: undefined })) };
+}
+
+/** Ends a copy that may be damaged, so that the next one repairs it. Returns undefined if that is not due. */
+export function planRepair({ placement, status }: Vm, expiry: Expiry, timeMs: number): VmPlacement | undefined {
+  const copy = completeDiskCopy(placement);
+  if (placement === undefined || copy?.scrub === undefined || !isInDoubt(copy)) return undefined;
+  const { toNodeId, scrub } = copy;
+  const end = { reason: `a scrub has found that the copy on ${toNodeId} differs`, timeMs };
+  // No guest continues this copy, and a user can choose it only from the trash.
+  if (["stopped", "failed", "lost"].includes(status.state)) return endDiskCopy(placement, end);
+  if (hasUnreadableSource(copy)) return undefined;
+  if (scrub.differences.every(({ unreadableNodeId }) => unreadableNodeId === toNodeId)) {
+    const bytes = scrub.differences.reduce((sum, difference) => sum + difference.bytes, 0);
+    const driveSymptom = `cannot read ${approximateSize(bytes)} of the copy`;
+    const reason = `the drive of ${toNodeId} ${driveSymptom}`;
+    return endDiskCopy(placement, { reason, timeMs, hasFailed: true, driveSymptom });
+  }
+  const subject = `the repair of the copy of VM ${placement.vmId}`;
+  const leftMs = expiry({ subject, startTimeMs: scrub.timeMs, durationMs: REPAIR_DELAY_MS });
+  return leftMs > 0 ? undefined : endDiskCopy(placement, end);
 }
 
 function notRunning({ intent: { name }, status: { state } }: Vm): BlixardError {

@@ -24,7 +24,7 @@ import {
   planDeletions,
   retireDiskSet,
 } from "../rules/disk-set.ts";
-import { completeDiskCopy } from "../rules/disk-copy.ts";
+import { completeDiskCopy, goodDiskCopy } from "../rules/disk-copy.ts";
 import { isMissing } from "../rules/vm-volumes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 
@@ -46,7 +46,7 @@ export function planVolume(
     ? data.diskSets.map((set) => retireDiskSet(set, { reason: "the volume has left the trash", timeMs }))
     : planFiles(view, volume, user, free, timeMs);
   const goodCopies = isInVm(user)
-    ? 1 + Number(completeDiskCopy(user.vm.placement) !== undefined)
+    ? 1 + Number(goodDiskCopy(user.vm.placement) !== undefined)
     : files.filter(({ state, nodeId }) => state === "current" && isGoodNode(view.node(nodeId))).length;
   const successor = { goodCopies, wantedCopies: volume.spec.copies, isUsable: true };
   const diskSets = withoutUnreachable(view, planDeletions(files, successor, timeMs, hasExpired));

@@ -20,6 +20,7 @@ export interface DiskFile extends DiskState {
   /** This count stands for the time of the last change. */
   changes: number;
   isCorrupt?: boolean;
+  hasLostSector?: boolean;
   owner?: VolumeOwner;
   /** The keys are tags. */
   readonly snapshots: Map<string, Readonly<DiskState>>;
@@ -153,6 +154,7 @@ function describeFile(
         .map((snapshot) => snapshot.name),
     destroy: () => void folder.delete(name),
     rot: () => rot(file),
+    loseSector: () => void (file.hasLostSector = true),
     corrupt() {
       rot(file);
       file.isCorrupt = true;

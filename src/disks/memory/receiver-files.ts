@@ -7,7 +7,7 @@ import { incomingName, LEASE_SERVER } from "../protocol/copy-session.ts";
 import { descriptionOf } from "../qemu/vm-description.ts";
 import { noSnapshots } from "../rules/vm-snapshot.ts";
 import { copiedDisksOf, guestSpecOf } from "../rules/vm-volumes.ts";
-import { deviceOf, factsOf } from "./block-device.ts";
+import { deviceOf, factsOf, readFile } from "./block-device.ts";
 import { storageErrorOf } from "./drive.ts";
 import { type DiskFile, lastDescriptionOf, ROOT, syncFile, type VmDirectory, writeFile } from "./host-files.ts";
 import { changeFiles } from "./snapshots.ts";
@@ -147,7 +147,8 @@ function createDiskServers(daemon: Daemon, vmId: string): DiskServers {
         throw new BlixardError("TOOL_FAILED", "the server of the disk has ended");
       }
       return deviceOf({
-        read: async () => (await reach()).file.data,
+        read: async () => readFile((await reach()).file),
+        inspect: async () => (await reach()).file.data,
         async write(writes) {
           await host.drive.awaitTurn(daemon.clock);
           const reached = await reach();

@@ -5,7 +5,7 @@ import type { Guest } from "#runtime/simulated/guest.ts";
 import type { BlockJobs, RelayLink, RelayProcess, SenderFiles, SenderPorts } from "../ports.ts";
 import type { Relay } from "../protocol/relay.ts";
 import { noSnapshots } from "../rules/vm-snapshot.ts";
-import { deviceOf, sourceOf } from "./block-device.ts";
+import { deviceOf, readFile, sourceOf } from "./block-device.ts";
 import type { MemoryRelay, MemoryWrite } from "./relay-process.ts";
 import { rangeOfBlock } from "./disk-data.ts";
 import { createBaselineFiles, readBaseline } from "./baseline.ts";
@@ -73,7 +73,10 @@ function createBlockJobs(daemon: Daemon, guest: Guest): BlockJobs {
       if (file === undefined) throw new BlixardError("HYPERVISOR_FAILED", `the guest has no disk ${name}`);
       const ranges = changedBlocks && [...changedBlocks].map(rangeOfBlock);
       return {
-        source: deviceOf({ read: () => call().then(() => file.data) }),
+        source: deviceOf({
+          read: () => call().then(() => readFile(file)),
+          inspect: () => call().then(() => file.data),
+        }),
         changes: ranges && (() => ranges),
         [Symbol.asyncDispose]: async () => {},
       };

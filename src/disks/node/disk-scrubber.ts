@@ -42,7 +42,11 @@ export function createDiskScrubber(
     hurried = new AbortController();
     const isUrgent = requestTimeMs !== undefined;
     const until = isUrgent ? signal : AbortSignal.any([signal, hurried.signal]);
-    const differences = await machine.diskCopy.scrub({ isUrgent }, until);
+    const nodeIds = { source: copy.fromNodeId, copy: copy.toNodeId };
+    const differences = (await machine.diskCopy.scrub({ isUrgent }, until)).map(({ unreadableSide, ...part }) => ({
+      ...part,
+      unreadableNodeId: unreadableSide && nodeIds[unreadableSide],
+    }));
     await store(machine.vmId, { kind: "scrubbed", epoch: copy.epoch, differences, requestTimeMs }, signal);
     const found = differences.map(({ disk, bytes }) => `${bytes} bytes of disk ${disk} differ`).join(", ");
     const message = `the copies of the disks of VM ${assignment.vmName} were compared: ${found || "they are equal"}`;

@@ -10,7 +10,7 @@
  * The same holds for a next copy: it gets every write and every snapshot until the store has said that it has ended.
  */
 import { BlixardError, causeChain, type ErrorCode, toBlixardError } from "#base/errors.ts";
-import { hasDifferences } from "../rules/vm-disk-sets.ts";
+import { isInDoubt } from "../rules/disk-copy.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { isFrozen } from "#model/cluster/guest-lease.ts";
@@ -249,7 +249,7 @@ export function createVmCopies(
       writer = undefined;
       const reason = "the guest was started again";
       const copy = await copies.settle(from.vmId, reason, signal);
-      const isEqual = copy !== undefined && copy.epoch !== failedEpoch && !hasDifferences(copy);
+      const isEqual = copy !== undefined && copy.epoch !== failedEpoch && !isInDoubt(copy);
       if (isEqual && atRest?.epoch === copy.epoch) return { copy: atRest, holdsNetwork: true };
       await copies.forget(from, reason, signal);
       return { holdsNetwork: leases.mayOverlap() };

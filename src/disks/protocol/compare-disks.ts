@@ -9,8 +9,9 @@
  */
 import { hash } from "node:crypto";
 import { BlixardError } from "#base/errors.ts";
-import { ALLOCATION, type ByteRange, hasData } from "#nbd/nbd-client.ts";
+import { ALLOCATION, type ByteRange, hasData, isIoError } from "#nbd/nbd-client.ts";
 import type { CopySession, SessionAnswer, SessionRequest } from "./copy-session.ts";
+import type { ScrubResult } from "#runtime/runtime.ts";
 import type { BlockDevice, ByteRanges } from "../ports.ts";
 
 export interface ComparedDisk {
@@ -123,6 +124,37 @@ export async function countDifferences(
   return blocks * SMALL_BLOCK_BYTES;
 }
 
+/**
+ * Works like `countDifferences`, but ends at the first range that one side cannot read. That side is the damaged one,
+ * whatever else differs.
+ */
+export async function scrubDisk(
+  disk: ComparedDisk,
+  rest: () => Promise<void>,
+  settle: () => Promise<void>,
+): Promise<ScrubResult> {
+  const { name, source, session } = disk;
+  let unreadable: ScrubResult | undefined;
+  const read: BlockDevice["read"] = (offset, length) =>
+    source.read(offset, length).catch((error: unknown) => {
+      if (isIoError(error)) unreadable ??= { disk: name, bytes: length, unreadableSide: "source" };
+      throw error;
+    });
+  const ask: CopySession["ask"] = async (request, options) => {
+    const answer = await session.ask(request, options);
+    if (answer.isUnreadable !== true || request.kind !== "hash") return answer;
+    unreadable ??= { disk: name, bytes: request.length, unreadableSide: "copy" };
+    throw new BlixardError("FILE_UNUSABLE", `the copy of disk ${name} cannot be read`);
+  };
+  try {
+    const watched = { ...disk, source: { ...source, read }, session: { ...session, ask } };
+    return { disk: name, bytes: await countDifferences(watched, rest, settle) };
+  } catch (error) {
+    if (unreadable === undefined) throw error;
+    return unreadable;
+  }
+}
+
 /** Offsets of the small blocks that differ, although no write to them is under way. */
 async function findQuietDifferences(disk: ComparedDisk, suspect: ByteRange): Promise<ReadonlySet<number>> {
   let differing: readonly ByteRange[] = [];
@@ -185,8 +217,14 @@ export async function answerComparison(
   data: Buffer,
 ): Promise<SessionAnswer> {
   if (request.kind === "windows") return { data: await markWindows(disk) };
-  if (request.kind === "hash")
-    return { data: hashBlocks(await disk.read(request.offset, request.length), request.blockBytes) };
+  if (request.kind === "hash") {
+    try {
+      return { data: hashBlocks(await disk.read(request.offset, request.length), request.blockBytes) };
+    } catch (error) {
+      if (isIoError(error)) return { isUnreadable: true };
+      throw error;
+    }
+  }
   if (request.kind !== "write" || request.ranges.reduce((sum, { length }) => sum + length, 0) > WINDOW_BYTES) {
     throw new BlixardError("INVALID_ARGUMENT", "the request is no part of a comparison");
   }

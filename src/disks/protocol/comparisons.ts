@@ -2,11 +2,11 @@
 import type { Clock } from "#base/clock.ts";
 import { createSlots } from "#base/slots.ts";
 import { NOT_NEEDED } from "#base/waiting.ts";
-import type { DiskDifference } from "#model/vm/vm-placement.ts";
 import type { ByteRange } from "#nbd/nbd-client.ts";
 import type { CopyRoute } from "#runtime/other-hosts.ts";
+import type { ScrubResult } from "#runtime/runtime.ts";
 import type { BlockJobs, DiskReading } from "../ports.ts";
-import { type ComparedDisk, countDifferences, sendDifferences, sendRanges } from "./compare-disks.ts";
+import { type ComparedDisk, scrubDisk, sendDifferences, sendRanges } from "./compare-disks.ts";
 import { type CopySession, openCopySession } from "./copy-session.ts";
 import type { GuestRelay } from "./guest-relay.ts";
 import type { Suspects } from "./change-record.ts";
@@ -14,7 +14,7 @@ import type { Suspects } from "./change-record.ts";
 export interface Comparisons {
   /** Each write of the guest must already go to this copy. */
   sendDifferences(route: CopyRoute, session: CopySession, signal: AbortSignal, recorded?: Suspects): Promise<void>;
-  scrub(route: CopyRoute, isUrgent: boolean, signal: AbortSignal): Promise<readonly DiskDifference[]>;
+  scrub(route: CopyRoute, isUrgent: boolean, signal: AbortSignal): Promise<readonly ScrubResult[]>;
   /** Does `work` while nothing reads the disks. A scrub begins again afterwards. */
   withoutScrub(work: () => Promise<void>): Promise<void>;
 }
@@ -58,17 +58,17 @@ export function createComparisons({ jobs, relay, clock, lifetime }: ComparisonsO
     });
   }
 
-  async function findDifferences(route: CopyRoute, isUrgent: boolean, signal: AbortSignal): Promise<DiskDifference[]> {
+  async function findDifferences(route: CopyRoute, isUrgent: boolean, signal: AbortSignal): Promise<ScrubResult[]> {
     using session = openCopySession(route, clock, signal);
     let restedAtMs = clock.monotonicMs();
     async function rest(): Promise<void> {
       if (!isUrgent) await clock.delay(SCRUB_REST * (clock.monotonicMs() - restedAtMs), signal);
       restedAtMs = clock.monotonicMs();
     }
-    const found: DiskDifference[] = [];
+    const found: ScrubResult[] = [];
     await forEachDisk(route, session, signal, async (disk) => {
-      const bytes = await countDifferences(disk, rest, () => clock.delay(SETTLE_MS, signal));
-      if (bytes > 0) found.push({ disk: disk.name, bytes });
+      const result = await scrubDisk(disk, rest, () => clock.delay(SETTLE_MS, signal));
+      if (result.bytes > 0) found.push(result);
     });
     return found;
   }

@@ -51,6 +51,8 @@ export const divergenceSchema = z.object({
 const answerSchema = z.partial(
   z.object({
     error: z.string(),
+    /** The drive cannot read this range. The answer has no hashes, so all its blocks differ. */
+    isUnreadable: z.boolean(),
     disks: z.array(z.object({ name: z.string(), sizeBytes: bytes, tags: z.readonly(z.array(z.string())) })),
     /** The disks began with the data of an idle set that had this baseline. */
     continued: divergenceSchema,

@@ -36,9 +36,9 @@ export type DiskCopyChange =
   /** This copy has all data. `isLeased`: no guest is on the network any more without a lease from its node. */
   | { readonly kind: "complete"; readonly epoch: number; readonly isLeased?: boolean }
   /** The guest is about to write without any copy. The epoch is that of the VM's placement. */
-  | { readonly kind: "ended"; readonly epoch: number; readonly reason: string; readonly hasFailed?: boolean }
+  | ({ readonly kind: "ended"; readonly epoch: number } & WhyEnded)
   /** This next copy is about to miss a change. That is refused if it has become the copy. */
-  | { readonly kind: "abandoned"; readonly epoch: number; readonly reason: string; readonly hasFailed?: boolean }
+  | ({ readonly kind: "abandoned"; readonly epoch: number } & WhyEnded)
   /** This copy was compared with the disks. `requestTimeMs`: of the request that was known when that began. */
   | {
       readonly kind: "scrubbed";
@@ -47,7 +47,14 @@ export type DiskCopyChange =
       readonly requestTimeMs?: number | undefined;
     };
 
-type CopyEnd = Cause & { readonly hasFailed?: boolean; readonly isDamaged?: boolean };
+export interface WhyEnded {
+  readonly reason: string;
+  readonly hasFailed?: boolean;
+  /** The drive of the copy is the cause. This continues a sentence about that drive, such as "is full". */
+  readonly driveSymptom?: string | undefined;
+}
+
+type CopyEnd = Cause & WhyEnded & { readonly isDamaged?: boolean };
 type Route = Pick<VmDiskCopy, "fromNodeId" | "toNodeId" | "toAddress">;
 
 /** Longer messages of hypervisors are cut. */
@@ -56,6 +63,8 @@ const MAXIMUM_REASON_LENGTH = 500;
 const RETRY = { initialMs: 10_000, maximumMs: 300_000 };
 /** A copy that was complete for this long ends a row of failures. */
 const STABLE_MS = 600_000;
+/** In this time after a scrub, a user can stop the VM and choose the copy, which still has every write. */
+export const REPAIR_DELAY_MS = 10 * 60_000;
 export const DEFAULT_SCRUB_INTERVAL_MS = 7 * 24 * 3_600_000;
 
 /** Returns the copy that gets the writes of the guest. */
@@ -63,10 +72,26 @@ export function currentDiskCopy(placement: Pick<VmPlacement, "diskCopy"> | undef
   return placement?.diskCopy?.state === "ended" ? undefined : placement?.diskCopy;
 }
 
-/** From this copy, the VM can start with all its data. */
+/** This copy has got every write. Ask `goodDiskCopy` whether it protects the VM. */
 export function completeDiskCopy(placement: VmPlacement | undefined): VmDiskCopy | undefined {
   const copy = currentDiskCopy(placement);
   return copy?.state === "complete" ? copy : undefined;
+}
+
+/** From this copy, the VM can start with all its data. No other one protects the VM, or takes it over. */
+export function goodDiskCopy(placement: VmPlacement | undefined): VmDiskCopy | undefined {
+  const copy = completeDiskCopy(placement);
+  return copy !== undefined && isInDoubt(copy) ? undefined : copy;
+}
+
+/** A scrub has found a difference that may be the fault of this copy. */
+export function isInDoubt({ scrub, fromNodeId }: Pick<VmDiskCopy, "scrub" | "fromNodeId">): boolean {
+  return scrub?.differences.some(({ unreadableNodeId }) => unreadableNodeId !== fromNodeId) === true;
+}
+
+/** A scrub has found that the VM's own node cannot read some blocks. A repair from there would lose them. */
+export function hasUnreadableSource({ scrub, fromNodeId }: Pick<VmDiskCopy, "scrub" | "fromNodeId">): boolean {
+  return scrub?.differences.some(({ unreadableNodeId }) => unreadableNodeId === fromNodeId) === true;
 }
 
 /** Returns the copy that is being filled to replace the complete one. */
@@ -76,14 +101,16 @@ export function nextDiskCopyOf(placement: Pick<VmPlacement, "nextDiskCopy"> | un
 
 /** If the VM has a complete copy, the new one is its next copy. No other may be under way. */
 export function beginDiskCopy(placement: VmPlacement, route: Route, timeMs: number): VmPlacement {
-  const isRepair = olderDisksOf(placement).some(
-    ({ nodeId, state }) => nodeId === route.toNodeId && state === "differing",
-  );
+  const isRepair =
+    (placement.diskCopy?.toNodeId === route.toNodeId && hasDifferences(placement.diskCopy)) ||
+    olderDisksOf(placement).some(({ nodeId, state }) => nodeId === route.toNodeId && state === "differing");
   const copy = { ...route, epoch: nextEpoch(placement), state: "copying", timeMs, reason: "", isRepair } as const;
-  const { failures, earlier } = placement.diskCopy ?? {};
-  return completeDiskCopy(placement) === undefined
-    ? { ...placement, diskCopy: { ...copy, failures, earlier }, nextDiskCopy: undefined }
-    : { ...placement, nextDiskCopy: { ...copy, failures: placement.nextDiskCopy?.failures } };
+  if (completeDiskCopy(placement) !== undefined) {
+    const { failures, failedDrive } = placement.nextDiskCopy ?? {};
+    return { ...placement, nextDiskCopy: { ...copy, failures, failedDrive } };
+  }
+  const { failures, failedDrive, earlier } = placement.diskCopy ?? {};
+  return { ...placement, diskCopy: { ...copy, failures, failedDrive, earlier }, nextDiskCopy: undefined };
 }
 
 /** Applies a report of the VM's node. A late one has no effect. */
@@ -121,7 +148,7 @@ function withCompleteCopy(placement: VmPlacement, copy: VmDiskCopy, timeMs: numb
   const scrub = earlier && { timeMs: earlier.comparedTimeMs, differences: [] };
   return {
     ...next,
-    diskCopy: { ...copy, state: "complete", timeMs, earlier: undefined, scrub },
+    diskCopy: { ...copy, state: "complete", timeMs, earlier: undefined, failedDrive: undefined, scrub },
     nextDiskCopy: undefined,
   };
 }
@@ -133,7 +160,7 @@ export function continuedCopyOf({ earlier, toNodeId, isRepair }: VmDiskCopy): Ea
 
 /** It has no effect if the VM has no copy. */
 export function endDiskCopy(placement: VmPlacement, end: CopyEnd): VmPlacement {
-  return endCopy(endNextDiskCopy(placement, { ...end, hasFailed: false }), "diskCopy", end);
+  return endCopy(endNextDiskCopy(placement, { ...end, hasFailed: false, driveSymptom: undefined }), "diskCopy", end);
 }
 
 /** The complete copy stays. It has no effect if the VM has no next copy. */
@@ -146,7 +173,9 @@ function endCopy(placement: VmPlacement, which: "diskCopy" | "nextDiskCopy", end
   if (copy === undefined || copy.state === "ended") return placement;
   const { timeMs, hasFailed = false } = end;
   const reason = end.reason.slice(0, MAXIMUM_REASON_LENGTH);
-  const failures = countFailures(copy, hasFailed, timeMs);
+  const symptom = end.driveSymptom?.slice(0, MAXIMUM_REASON_LENGTH);
+  const failedDrive = symptom === undefined ? copy.failedDrive : { nodeId: copy.toNodeId, symptom };
+  const failures = { ...countFailures(copy, hasFailed, timeMs), failedDrive };
   const asEarlier = end.isDamaged === true ? undefined : asEarlierCopy(placement, copy, copy.toNodeId);
   const earlier = copy.state === "complete" ? asEarlier : copy.earlier;
   return {
@@ -182,6 +211,8 @@ export function nextScrubTimeMs(
   { nowMs, knownSinceMs }: { readonly nowMs: number; readonly knownSinceMs: number },
 ): number {
   if (scrubRequestTimeMs !== undefined) return 0;
+  // Each result would put the repair off.
+  if (hasDifferences({ scrub })) return Infinity;
   const lastMs = scrub?.timeMs ?? timeMs;
   return (isInFuture(lastMs, nowMs) ? knownSinceMs : lastMs) + intervalMs;
 }

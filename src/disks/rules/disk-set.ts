@@ -25,7 +25,7 @@
  * - A node keeps an obsolete set if a guest has run on it without the store's knowledge. The set becomes `found`.
  * - So does a set with a disk that a recovered store has forgotten, unless a user has purged it.
  */
-import { BlixardError } from "#base/errors.ts";
+import { assert } from "#base/assert.ts";
 import type { Period } from "#model/measured-time.ts";
 
 /** Lists the states that can follow each state. */
@@ -69,6 +69,8 @@ export interface DiskSet {
   readonly hasRun: boolean;
   /** It has been a copy. So its node checks it before a guest runs on it for the first time. */
   readonly wasCopy?: boolean | undefined;
+  /** It is `differing`, and no user has decided that its successor is the right one. */
+  readonly isDisputed?: boolean | undefined;
   /** A set of a VM that is not in use contains these of the VM's present volumes. */
   readonly volumeIds: readonly string[];
 }
@@ -127,7 +129,10 @@ export function planDeletions(
 
   return changeDiskSets(sets, (set) => {
     const reason = whyDeleted(set);
-    return reason === undefined ? set : enter(set, "obsolete", { reason, timeMs: nowMs });
+    if (reason === undefined) return set;
+    const isOutdated = set.state === "older" || set.state === "abandoned";
+    assert(isOutdated || set.expiry !== undefined, `only a user gives up a ${set.state} disk set (${set.id})`);
+    return enter(set, "obsolete", { reason, timeMs: nowMs });
   });
 }
 
@@ -162,8 +167,8 @@ export function enterDiskState(set: DiskSet, state: Exclude<DiskSetState, "obsol
 
 function enter(set: DiskSet, state: DiskSetState, { reason, timeMs }: Cause): DiskSet {
   const allowed: readonly DiskSetState[] = TRANSITIONS[set.state];
-  if (allowed.includes(state)) return { ...set, state, reason, timeMs, hasData: set.hasData || state === "current" };
-  throw new BlixardError("INTERNAL", `disk set ${set.id} cannot change from ${set.state} to ${state}`);
+  assert(allowed.includes(state), `disk set ${set.id} cannot change from ${set.state} to ${state}`);
+  return { ...set, state, reason, timeMs, hasData: set.hasData || state === "current" };
 }
 
 /** The set gets no more writes. */

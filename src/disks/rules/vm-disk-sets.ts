@@ -38,10 +38,14 @@ export function olderDisksOf(placement: VmPlacement | undefined): readonly DiskS
 
 /** The live set on this node gets no more writes. */
 export function retireDisksOn(placement: VmPlacement, nodeId: string | undefined, cause: Cause): VmPlacement {
-  const differs = placement.diskCopy?.state === "complete" && hasDifferences(placement.diskCopy);
+  const differences = (placement.diskCopy?.state === "complete" && placement.diskCopy.scrub?.differences) || [];
+  // Blocks that this node cannot read are no reason to keep its disks.
+  const mayBeRight = differences.some(({ unreadableNodeId }) => unreadableNodeId !== nodeId);
   const volumes = placement.volumes.filter((disk) => !isMissing(disk));
   return changeDisksOn(placement, nodeId, (set) => ({
-    ...(differs && set.state === "current" ? enterDiskState(set, "differing", cause) : retireDiskSet(set, cause)),
+    ...(mayBeRight && set.state === "current"
+      ? { ...enterDiskState(set, "differing", cause), isDisputed: true }
+      : retireDiskSet(set, cause)),
     volumeIds: arrivedVolumeIdsOf({ volumes }),
   }));
 }

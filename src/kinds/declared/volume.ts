@@ -16,7 +16,7 @@ import { type DiskSet, expireWithOwner, isRestorableFile, isUnconfirmedFile, TRA
 import { invalid } from "#model/names.ts";
 import { noUsage, type Usage } from "#model/quota.ts";
 import { isGone } from "#model/cluster/node.ts";
-import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
+import { completeDiskCopy, goodDiskCopy } from "#disks/rules/disk-copy.ts";
 import { olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
@@ -344,7 +344,7 @@ export function statusOfVolume(view: VolumeView, volume: VolumeObject) {
   const nodeIds =
     placement?.nodeId === undefined
       ? completeFilesOf(data).map(({ nodeId }) => nodeId)
-      : [placement.nodeId, completeDiskCopy(placement)?.toNodeId].filter((nodeId) => nodeId !== undefined);
+      : [placement.nodeId, goodDiskCopy(placement)?.toNodeId].filter((nodeId) => nodeId !== undefined);
   const silent = nodeIds.filter((nodeId) => view.node(nodeId)?.alive !== true);
   const dueCopies = volume.spec.minCopies === 1 && isSingleMachine(view) ? 1 : volume.spec.copies;
   const hasAllCopies = !data.hasData || nodeIds.length - silent.length >= dueCopies;
@@ -445,6 +445,7 @@ export function whyVmHasNoCopy(vm: Vm, silent: readonly string[]): string {
   const when = (event: string): string => `it gets its second copy when ${event}`;
   if (copy?.state === "copying") return `it is being copied to ${copy.toNodeId}`;
   if (silent.length > 0) return `${silent.join()} does not answer`;
+  if (copy?.state === "complete") return `a scrub has found that its copy on ${copy.toNodeId} differs`;
   if (currentMigration(placement) !== undefined) return when(`VM ${intent.name} has moved`);
   if (status.state !== "running") return when(`VM ${intent.name} runs`);
   // No node is suitable. The leader keeps this reason up to date.

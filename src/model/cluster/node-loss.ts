@@ -9,7 +9,7 @@
  * These VMs must start only where their data is, so a complete copy is an exception to `hold`.
  */
 import { isLeased } from "#disks/rules/copy-lease.ts";
-import { completeDiskCopy, currentDiskCopy } from "#disks/rules/disk-copy.ts";
+import { currentDiskCopy, goodDiskCopy } from "#disks/rules/disk-copy.ts";
 import { olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
 import { guestRuleOf } from "./guest-rule.ts";
 import { isFencing, isGone, type Node } from "./node.ts";
@@ -66,7 +66,7 @@ export function judgeLostVm(node: LostNode, vm: PlacedVm): LostVmVerdict {
   const { id, removed } = node;
   const { intent, placement } = vm;
   const spec = effectiveSpecOf(vm);
-  const copy = completeDiskCopy(placement);
+  const copy = goodDiskCopy(placement);
   if (ruleOfVm(vm) === "may_overlap") {
     return { mayMove: false, reason: "replaced", message: `${id} is lost. A new member replaces this one` };
   }
@@ -88,8 +88,7 @@ export function judgeLostVm(node: LostNode, vm: PlacedVm): LostVmVerdict {
       const message = `${id} does not answer. The VM waits for it: its disks are there${older}`;
       return { mayMove: false, reason: "waits_for_node", message };
     }
-    const why = currentDiskCopy(placement) === undefined ? "they have no copy" : "their copy is incomplete";
-    const message = `${id} does not answer. The VM waits for it: its disks are there, and ${why}${older}`;
+    const message = `${id} does not answer. The VM waits for it: its disks are there, and ${whyNoGoodCopy(placement)}${older}`;
     return { mayMove: false, reason: "copy_incomplete", message };
   }
   const mayTakeOver = node.verdict === "dead" && copy !== undefined && isLeased(copy);
@@ -103,6 +102,12 @@ export function judgeLostVm(node: LostNode, vm: PlacedVm): LostVmVerdict {
     reason: "node_not_fenced",
     message: `${id} does not answer, and the guest may still run there. ${next}If the machine is off: blixard node remove --force ${id}`,
   };
+}
+
+function whyNoGoodCopy(placement: VmPlacement | undefined): string {
+  const copy = currentDiskCopy(placement);
+  if (copy === undefined) return "they have no copy";
+  return copy.state === "complete" ? "a scrub has found that their copy differs" : "their copy is incomplete";
 }
 
 /** It names all nodes, because the latest disks may be an incomplete or damaged copy. */

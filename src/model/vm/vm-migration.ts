@@ -17,7 +17,13 @@
  * A further state in which no node has the VM would gain nothing: the handover lasts milliseconds, and a loss just
  * before or after it restarts the VM like any VM of a lost node.
  */
-import { completeDiskCopy, endDiskCopy, endNextDiskCopy, nextDiskCopyOf } from "#disks/rules/disk-copy.ts";
+import {
+  completeDiskCopy,
+  endDiskCopy,
+  endNextDiskCopy,
+  goodDiskCopy,
+  nextDiskCopyOf,
+} from "#disks/rules/disk-copy.ts";
 import { liveDisksOn, moveVm } from "./move-vm.ts";
 import { retireDisksOn } from "#disks/rules/vm-disk-sets.ts";
 import type { VmMigration, VmPlacement } from "./vm-placement.ts";
@@ -48,7 +54,9 @@ export function whyCopyIsUseless(placement: VmPlacement): string | undefined {
   const migration = currentMigration(placement);
   if (migration?.swap === undefined) return undefined;
   const { toNodeId } = migration;
-  if ((nextDiskCopyOf(placement) ?? completeDiskCopy(placement))?.toNodeId === toNodeId) return undefined;
+  if ((nextDiskCopyOf(placement) ?? goodDiskCopy(placement))?.toNodeId === toNodeId) return undefined;
+  if (completeDiskCopy(placement)?.toNodeId === toNodeId)
+    return `a scrub has found that the copy of its disks on ${toNodeId} differs`;
   const ended = [placement.diskCopy, placement.nextDiskCopy].find((copy) => copy?.state === "ended");
   return `the copy of its disks on ${ended?.toNodeId ?? toNodeId} has ended${ended ? `: ${ended.reason}` : ""}`;
 }

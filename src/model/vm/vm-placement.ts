@@ -78,6 +78,8 @@ export interface VmDiskCopy {
   readonly retryTimeMs?: number | undefined;
   /** It begins from older disks that differed, so their snapshots are not trusted. */
   readonly isRepair?: boolean | undefined;
+  /** A copy has ended because of this drive, and none has become complete since. */
+  readonly failedDrive?: FailedDrive | undefined;
   /** These older disks were one of two complete copies, and no other one has been since. They need only the changes. */
   readonly earlier?: EarlierCopy | undefined;
   /** If this is its own epoch, its node grants the guest's lease. A swap makes a copy with another one. See `copy-lease.ts`. */
@@ -86,6 +88,12 @@ export interface VmDiskCopy {
   readonly scrub?: DiskScrub | undefined;
   /** A user has requested a scrub at this time, which is not done yet. */
   readonly scrubRequestTimeMs?: number | undefined;
+}
+
+export interface FailedDrive {
+  readonly nodeId: string;
+  /** It continues a sentence about the drive, such as "is full". */
+  readonly symptom: string;
 }
 
 export interface EarlierCopy {
@@ -107,6 +115,8 @@ export interface DiskDifference {
   readonly disk: string;
   /** The count covers whole blocks of 4 KiB. */
   readonly bytes: number;
+  /** The drive of this node cannot read these blocks, so the other node is right. Absent: either may be right. */
+  readonly unreadableNodeId?: string | undefined;
 }
 
 /** The guest moves to another node while it runs. */

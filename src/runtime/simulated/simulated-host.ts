@@ -160,6 +160,8 @@ export interface StoredDisk {
   rot(): void;
   /** The file stays, but cannot be opened as a disk any more, which checks of the runtime notice. */
   corrupt(): void;
+  /** The drive fails each read of this file by a comparison. A clone of the file can be read. */
+  loseSector(): void;
 }
 
 export interface SimulatedHost {

@@ -12,6 +12,7 @@ import { vmNotFound } from "#model/not-found.ts";
 import { qualifiedName } from "#model/project.ts";
 import { completePlacement, planAssignments, planRecall } from "#model/vm/vm-assignments.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
+import { assertDiskSets } from "#disks/rules/disk-set-invariants.ts";
 import { firstVolumesOf } from "#disks/rules/vm-volumes.ts";
 import type { VmAssignment, VmIntent, VmRequest } from "#model/vm/vm.ts";
 import { carryUnknown } from "#wire/unknown-fields.ts";
@@ -88,6 +89,7 @@ export function toPlacementWrite(write: PlacementWrite): ControlWrite {
   const isFirst = (records.placement?.value.epoch ?? 0) === 0 && write.placement.nodeId !== undefined;
   const planned = isFirst ? { ...write.placement, volumes: firstVolumesOf(intent.spec) } : write.placement;
   const placement = completePlacement(intent, planned, write.timeMs);
+  assertDiskSets(records.placement?.value, placement);
   const previous = new Map(records.assignments.entries().map(([nodeId, { value }]) => [nodeId, value]));
   const assignments = new Map(planAssignments(intent, placement, previous, write.request));
   for (const nodeId of recalledNodeIds) assignments.set(nodeId, planRecall(intent, placement, nodeId));

@@ -266,7 +266,7 @@ export class Scene {
   }
 
   /** Damages the newest disk of a machine. `StoredDisk` describes the ways. */
-  damage(machine: SimulatedMachine, how: "destroy" | "corrupt" | "rot"): void {
+  damage(machine: SimulatedMachine, how: "destroy" | "corrupt" | "rot" | "loseSector"): void {
     const newest = contentsOn(machine).at(-1);
     for (const disk of machine.host.storedDisks()) if (disk.content === newest) disk[how]();
     this.data.acceptDamage();

@@ -1,4 +1,5 @@
 /** Simulated machines with one store and one network. Everything in it follows from a seed. */
+import { onFailedAssertion } from "#base/assert.ts";
 import { X509Certificate } from "node:crypto";
 import type { Transport } from "@connectrpc/connect";
 import type { Clock } from "#base/clock.ts";
@@ -122,6 +123,7 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
   const scheduler = options.scheduler ?? createScheduler();
   const random = createSeededRandom(options.seed);
   const history = createHistory(scheduler, options.onLine);
+  onFailedAssertion(({ message }) => history.violate(message));
   const network = createNetwork<ApiListener>(scheduler, random);
   const users = createProcess(scheduler, { machine: USERS });
   const { clock } = users;

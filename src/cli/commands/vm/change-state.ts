@@ -107,10 +107,10 @@ export const vmMigrate = defineCommand({
 export const vmScrub = defineCommand({
   summary: "Compares both copies of a VM's disks, or repairs them.",
   description:
-    "The cluster does this by itself, by default once a week. The guest keeps running, and nothing is changed. With --wait, the command fails if the copies differ. A repair makes the second copy equal to the disks on which the guest runs. What it contained stays in the trash until you purge it, because either copy may have been the right one.",
+    "The cluster does this by itself, by default once a week. The guest keeps running, and nothing is changed. With --wait, the command fails if the copies differ. Such a copy never takes over, and the cluster repairs it after ten minutes. A repair makes the second copy equal to the disks on which the guest runs. What it contained stays in the trash until you purge it, because either copy may have been the right one.",
   arguments: { vm: vmsArgument },
   options: {
-    repair: flag("Replace a second copy that differs. The VM has no complete copy until that is done."),
+    repair: flag("Replace a second copy that differs now. The VM has no complete copy until that is done."),
     ...operationOptions,
   },
   examples: {

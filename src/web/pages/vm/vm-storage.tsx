@@ -24,7 +24,7 @@ export function useProtection({ volumes, diskCopy, status }: Vm): (volume: VmVol
     {
       key: volumes.map(({ id }) => id).join(),
       // The VM's stream reports most changes at once.
-      revision: [status, diskCopy, ...volumes].map((part) => part?.state).join(),
+      revision: `${[status, diskCopy, ...volumes].map((part) => part?.state).join()} ${diskCopy?.scrub?.differences.length}`,
       intervalMs: VOLUMES_INTERVAL_MS,
     },
   );

@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/disk_set.proto.
  */
 export const file_blixard_v1_disk_set: GenFile = /*@__PURE__*/
-  fileDesc("ChlibGl4YXJkL3YxL2Rpc2tfc2V0LnByb3RvEgpibGl4YXJkLnYxIo0CCgdEaXNrU2V0EgoKAmlkGAEgASgJEg8KB25vZGVfaWQYAiABKAkSEAoIb3duZXJfaWQYAyABKAkSDQoFc3RhdGUYBCABKAkSDgoGcmVhc29uGAUgASgJEigKBHRpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2V4cGlyeV90aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIQCghoYXNfZGF0YRgIIAEoCBIPCgdoYXNfcnVuGAkgASgIEhIKCnZvbHVtZV9pZHMYCiADKAkSFQoId2FzX2NvcHkYCyABKAhIAIgBAUILCglfd2FzX2NvcHliBnByb3RvMw", [file_google_protobuf_timestamp]);
+  fileDesc("ChlibGl4YXJkL3YxL2Rpc2tfc2V0LnByb3RvEgpibGl4YXJkLnYxIrcCCgdEaXNrU2V0EgoKAmlkGAEgASgJEg8KB25vZGVfaWQYAiABKAkSEAoIb3duZXJfaWQYAyABKAkSDQoFc3RhdGUYBCABKAkSDgoGcmVhc29uGAUgASgJEigKBHRpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2V4cGlyeV90aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIQCghoYXNfZGF0YRgIIAEoCBIPCgdoYXNfcnVuGAkgASgIEhIKCnZvbHVtZV9pZHMYCiADKAkSFQoId2FzX2NvcHkYCyABKAhIAIgBARIYCgtpc19kaXNwdXRlZBgyIAEoCEgBiAEBQgsKCV93YXNfY29weUIOCgxfaXNfZGlzcHV0ZWRiBnByb3RvMw", [file_google_protobuf_timestamp]);
 
 /**
  * A disk set is all disks of one VM on one node, or the file of one detached volume on one node.
@@ -95,6 +95,13 @@ export type DiskSet = Message<"blixard.v1.DiskSet"> & {
    * @generated from field: optional bool was_copy = 11;
    */
   wasCopy?: boolean | undefined;
+
+  /**
+   * It is "differing", and the cluster has replaced it without knowing which of the two copies was right.
+   *
+   * @generated from field: optional bool is_disputed = 50;
+   */
+  isDisputed?: boolean | undefined;
 };
 
 /**
