@@ -5,6 +5,7 @@
 import type { VmDescription } from "#model/vm/vm.ts";
 import type { ByteRange, NbdClient } from "#nbd/nbd-client.ts";
 import type { CopyRequest } from "#runtime/runtime.ts";
+import type { DriveTrouble } from "./rules/copy-drive.ts";
 import type { SnapshotRecord } from "./rules/vm-snapshot.ts";
 import type { VolumeDisk } from "./rules/vm-volumes.ts";
 
@@ -111,6 +112,9 @@ export interface RelayLink extends Disposable {
   setCopies(epochs: readonly number[]): Promise<void>;
   status(epoch: number): Promise<RelayStatus>;
   connect(epoch: number, disk: string, ticket: Ticket): Promise<void>;
+  /** Resolves with false if the relay is of a release in which each write waits for such a copy. */
+  beginFill(epoch: number): Promise<boolean>;
+  finishFill(epoch: number): Promise<FillProgress | undefined>;
   /** A link has one lock at a time. */
   lock(epoch: number, disk: string, range: ByteRange): Promise<void>;
   /** Its success proves that the lock has held all the time. */
@@ -120,6 +124,13 @@ export interface RelayLink extends Disposable {
   inspectLog(): Promise<LogStatus>;
   ageLog(): Promise<void>;
   trimLog(): Promise<boolean>;
+}
+
+export interface FillProgress {
+  /** The copy has missed nothing since the last answer, and each write waits for it from now on. */
+  readonly isDone: boolean;
+  /** The guest has written to these ranges without the copy since the last answer. */
+  readonly missed: readonly DiskRanges[];
 }
 
 export interface LogStatus {
@@ -140,6 +151,12 @@ export interface RelayStatus {
   readonly needTickets: RelaySettings["disks"];
   /** Explains why the last connection or write failed. It is empty if a write has succeeded since. */
   readonly problem: string;
+  /** The copy has refused a write at some time. */
+  readonly refusal?: DriveTrouble | undefined;
+  /** The copy has confirmed this much since the relay began. */
+  readonly confirmed?: { readonly quickWrites: number; readonly bytes: number } | undefined;
+  /** The guest does not wait for this copy. */
+  readonly isFilling?: boolean | undefined;
   /** Long waits that have ended since the last status. */
   readonly waits: readonly { readonly startTimeMs: number; readonly timeMs: number }[];
   /** Absent: the relay has had no ticket for this copy yet. */

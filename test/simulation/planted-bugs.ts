@@ -59,7 +59,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   },
   "refusal-as-success": {
     file: "disks/protocol/relay-disk.ts",
-    right: "if (problem !== undefined) onProblem(epoch, problem);",
+    right: "if (refusal !== undefined) onRefused(epoch, refusal);",
     wrong: "for (const id of [...writes.keys()]) confirm(epoch, id);",
     mix: "copies",
     seed: 12,

@@ -3,10 +3,32 @@ import { completeDiskCopy, hasUnreadableSource, isInDoubt, REPAIR_DELAY_MS } fro
 import { hasDifferences, olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 import type { Vm } from "#model/vm/vm.ts";
-import { type Finding, grace } from "./finding.ts";
+import { type Finding, grace, type Survey } from "./finding.ts";
 
 type OfVm = Omit<Finding, "project" | "subject" | "path">;
 type Texts = Pick<Finding, "reason" | "response" | "advice" | "sinceMs">;
+
+/** It stays open between the attempts, until a copy is complete. */
+export function findFailedCopyDrive({ view }: Survey, { intent, placement }: Vm): OfVm | undefined {
+  const { failedDrive, state, toNodeId } = placement?.diskCopy ?? {};
+  if (failedDrive === undefined || intent.desiredState !== "running") return undefined;
+  const { nodeId, symptom } = failedDrive;
+  if (view.node(nodeId)?.removed !== false) return undefined;
+  return {
+    kind: "copy_missing",
+    severity: "warning",
+    title: `VM ${intent.name} has no second copy`,
+    reason: `The drive of ${nodeId} ${symptom}, so the copy there has ended`,
+    response:
+      state === "copying" && toNodeId !== nodeId
+        ? `The cluster is making one on ${toNodeId}`
+        : `The guest writes without a copy. The cluster makes one on another node, or on ${nodeId} when that drive works again`,
+    advice: `Check the drive of ${nodeId}, or add a node. Until then, the loss of one node loses the data.`,
+    graceMs: grace.usualMs,
+    nodeIds: [nodeId],
+    sharedCause: { key: `drive ${nodeId}`, predicates: ["has no second copy", "have no second copy"] },
+  };
+}
 
 /** The problem outlasts a repair that no user has asked for, because the guest may be running on the damaged data. */
 export function findDifferingCopies(vm: Vm): OfVm | undefined {

@@ -19,6 +19,7 @@ import { dataOf, incomingFilesOf, userOf, volumeKind } from "#kinds/declared/vol
 import type { Kind, KindMessage, ObjectOf } from "#kinds/kind.ts";
 import { withStatus } from "#kinds/plan-object.ts";
 import { selects } from "#model/network/plan-connection.ts";
+import type { Vm } from "#model/vm/vm.ts";
 import { countText, someNames } from "#view/counts.ts";
 import { minuteText, timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { isOfRunningApply } from "../apply/run/authorship.ts";
@@ -26,8 +27,8 @@ import { dueTimesOf } from "../backup/due-times.ts";
 import { isUnplaced } from "./absence.ts";
 import { findGroupProblems } from "./find-group-problems.ts";
 import { findRouteProblems, findServiceProblems } from "./find-service-problems.ts";
-import { describeMissingCopy, diskNodesOf, lostNodesOf, sharedCauseOf } from "./find-vm-problems.ts";
-import { type Finding, grace, NAMED, type Survey } from "./finding.ts";
+import { describeMissingCopy, diskNodesOf, identityOfVm, lostNodesOf, sharedCauseOf } from "./find-vm-problems.ts";
+import { type Finding, grace, type Identity, NAMED, type Survey } from "./finding.ts";
 import { about, findWarnings, ownersIn } from "./object-findings.ts";
 
 /** Backups wait for each other, and a large one takes a while. */
@@ -115,8 +116,14 @@ function findVolumeProblems(survey: Survey, volume: ObjectOf<Volume>): readonly 
     if (hasAllCopies) return { ...finding, graceMs: grace.inProgressMs };
     const title = `Volume ${volume.metadata.name} has no second copy`;
     const missing = { ...finding, ...describeMissingCopy(survey, nodeIds, isCopying), title };
-    return awaitsVm && !survey.isOpen(missing) ? [] : missing;
+    return awaitsVm && !survey.isOpen(missing) ? [] : { ...missing, causes: vm && causesOfMissingCopy(vm) };
   });
+}
+
+/** These problems of a VM say why its volumes lack their copy. */
+function causesOfMissingCopy(vm: Vm): readonly Identity[] {
+  const hasFailedDrive = vm.placement?.diskCopy?.failedDrive !== undefined;
+  return [identityOfVm(vm, hasFailedDrive ? "copy_missing" : "copies_differ")];
 }
 
 /** A group that is scaled to zero, and a job between its runs, have no VM that the rule could match. */

@@ -15,7 +15,7 @@ import { UNHEALTHY, type Vm } from "#model/vm/vm.ts";
 import { vmPath } from "#view/paths.ts";
 import { summarizeBackups } from "../backup/explain-backups.ts";
 import { isUnplaced } from "./absence.ts";
-import { findDifferingCopies } from "./find-copy-problems.ts";
+import { findDifferingCopies, findFailedCopyDrive } from "./find-copy-problems.ts";
 import {
   type Finding,
   grace,
@@ -38,7 +38,7 @@ const PREPARATION_MS = 2 * grace.inProgressMs;
 const finders: readonly ((survey: Survey, vm: Vm) => OfVm | undefined)[] = [
   findFailedRelease,
   (survey, vm) => findCrashLoop(survey, vm) ?? findDown(survey, vm),
-  findMissingCopy,
+  (survey, vm) => findFailedCopyDrive(survey, vm) ?? findMissingCopy(survey, vm),
   (_survey, vm) => findDifferingCopies(vm),
   findWarnings,
   findFailedBackup,

@@ -10,6 +10,7 @@ import {
   refusedDiskCopy,
   waitsForRetry,
 } from "../rules/disk-copy.ts";
+import { describeDriveFault, isDriveDown } from "#model/cluster/drive-fault.ts";
 import { hasStopped, type Node } from "#model/cluster/node.ts";
 import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { releaseKeyOf } from "#model/cluster/rolling-upgrade.ts";
@@ -21,9 +22,14 @@ import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { planRepair } from "./plan-scrub.ts";
 import type { Expiry } from "#control/loop/expiry.ts";
+import type { PendingVm } from "#control/scheduler/nodes-and-vms.ts";
 import { pendingOf, placementSnapshot } from "#control/scheduler/placement-snapshot.ts";
 import { damageOf } from "#control/scheduler/plan-moves.ts";
-import { createPlacementPlanner, type PlacementPlanner } from "#control/scheduler/plan-placements.ts";
+import {
+  createPlacementPlanner,
+  type PlacementDecision,
+  type PlacementPlanner,
+} from "#control/scheduler/plan-placements.ts";
 import {
   effectiveSpecOf,
   findVolumeReport,
@@ -74,10 +80,10 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number, expiry: Expiry)
     placement: VmPlacement,
     timeMs: number,
   ): VmPlacement | undefined {
-    const { state, earlier, fromNodeId = "", toNodeId, failures = 0 } = currentDiskCopy(placement) ?? {};
+    const { state, earlier, fromNodeId = "", toNodeId, failures = 0, failedDrive } = currentDiskCopy(placement) ?? {};
     if (state !== "copying" || earlier === undefined || earlier.nodeId === toNodeId) return undefined;
     // The nodes take turns then, and that one may be the reason.
-    if (failures > TOLERATED_FAILURES) return undefined;
+    if (failures > TOLERATED_FAILURES || failedDrive?.nodeId === earlier.nodeId) return undefined;
     const { nodeId } = earlier;
     const from = view.node(fromNodeId);
     const preferredNodeIds = preferredNodesOf(view, placement);
@@ -94,7 +100,7 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number, expiry: Expiry)
     const { intent, placement, status } = vm;
     const current = currentDiskCopy(placement);
     const ended =
-      planRepair(vm, expiry, timeMs) ??
+      planRepair(view, vm, expiry, timeMs) ??
       planEnd(view, placement, timeMs) ??
       planGivingWay(view, intent, placement, timeMs);
     if (ended !== undefined) return { kind: "ended", placement: ended };
@@ -110,7 +116,8 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number, expiry: Expiry)
     // It is about to give the VM up. Another node would need all data.
     const isLeaving = pending.leavingNodeIds.includes(pending.preferredNodeIds[0] ?? "");
     if (isLeaving && Math.abs(timeMs - (placement.diskCopy?.timeMs ?? 0)) < PATIENCE_MS) return undefined;
-    const decision = plannerFor(view, from).place(pending);
+    const last = current === undefined ? placement.diskCopy : placement.nextDiskCopy;
+    const decision = placeCopy(plannerFor(view, from), pending, last?.failedDrive?.nodeId);
     // That node is suitable in a moment. A refusal would tell a drain not to wait for the new copy.
     if (decision.nodeId === undefined && decision.refusals.some((one) => isAboutToFit(placement, one)))
       return undefined;
@@ -121,11 +128,17 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number, expiry: Expiry)
       const reason = `${current.toNodeId} was drained, and no other node is suitable`;
       return { kind: "ended", placement: endDiskCopy(placement, { reason, timeMs }) };
     }
-    const last = current === undefined ? placement.diskCopy : placement.nextDiskCopy;
     if (waitsForRetry(last, timeMs)) return undefined;
     const route = { fromNodeId: from.id, toNodeId: to.id, toAddress: to.apiAddress ?? "" };
     return { kind: "begun", placement: beginDiskCopy(placement, route, timeMs) };
   };
+}
+
+/** A node whose drive has ended a copy is the last resort. Filling a copy does not stop the guest, and tests that drive. */
+function placeCopy(planner: PlacementPlanner, pending: PendingVm, failedNodeId: string | undefined): PlacementDecision {
+  if (failedNodeId === undefined) return planner.place(pending);
+  const elsewhere = planner.place({ ...pending, leavingNodeIds: [...pending.leavingNodeIds, failedNodeId] });
+  return elsewhere.nodeId === undefined ? planner.place(pending) : elsewhere;
 }
 
 /** A short absence of the next copy's node must not cost the complete copy. A long one must not hold the drain up. */
@@ -161,10 +174,11 @@ export function needsNextCopy(view: StoreView, placement: VmPlacement | undefine
  * the nodes take turns instead: the VM's node may be unable to reach some of them.
  */
 function preferredNodesOf(view: StoreView, placement: VmPlacement): readonly string[] {
-  const { failures = 0, toNodeId = "" } = placement.nextDiskCopy ?? placement.diskCopy ?? {};
+  const { failures = 0, toNodeId = "", failedDrive } = placement.nextDiskCopy ?? placement.diskCopy ?? {};
   const isUsable = (nodeId: string): boolean => {
     const node = view.node(nodeId);
-    return nodeId !== placement.nodeId && isAnswering(node) && node?.cordoned === false;
+    const isOther = nodeId !== placement.nodeId && nodeId !== failedDrive?.nodeId;
+    return isOther && isAnswering(node) && node?.cordoned === false;
   };
   const usableOf = (nodeIds: readonly string[]): readonly string[] => nodeIds.filter(isUsable);
   if (failures <= TOLERATED_FAILURES) return usableOf(olderDisksOf(placement).map(({ nodeId }) => nodeId)).slice(-1);
@@ -195,7 +209,19 @@ function findFault(view: StoreView, vmId: string, copy: VmDiskCopy) {
   const damage = damageOf(view, vmId, copy);
   const isDamaged = damage !== undefined;
   const why = isDamaged ? `reports that ${damage}` : whyUseless(view, copy);
-  return why === undefined ? undefined : { reason: `${copy.toNodeId} ${why}`, hasFailed: isDamaged, isDamaged };
+  if (why !== undefined) return { reason: `${copy.toNodeId} ${why}`, hasFailed: isDamaged, isDamaged };
+  const driveSymptom = findDriveSymptom(view, vmId, copy);
+  if (driveSymptom === undefined) return undefined;
+  return { reason: `the drive of ${copy.toNodeId} ${driveSymptom}`, hasFailed: true, driveSymptom };
+}
+
+/** The VM's node notices a bad drive only when it writes there, which a quiet guest may not do for a long time. */
+function findDriveSymptom(view: StoreView, vmId: string, copy: VmDiskCopy): string | undefined {
+  const [from, to] = [view.node(copy.fromNodeId), view.node(copy.toNodeId)];
+  if (to?.driveFault === undefined || to.driveFault.kind === "suspect") return undefined;
+  // Until a guest runs on a drive that is well, the drive of a complete copy may be the first to work again.
+  const isOwnWell = isAnswering(from) && from?.driveFault === undefined && view.vm(vmId)?.status.state === "running";
+  return copy.state === "copying" || (isDriveDown(to) && isOwnWell) ? describeDriveFault(to.driveFault) : undefined;
 }
 
 function whyUseless(view: StoreView, { state, fromNodeId, toNodeId }: VmDiskCopy): string | undefined {

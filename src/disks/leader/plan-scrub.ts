@@ -12,6 +12,7 @@ import { hasDifferences } from "../rules/vm-disk-sets.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import { effectiveSpecOf } from "../rules/vm-volumes.ts";
 import type { Vm } from "#model/vm/vm.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
 
 /** A repair ends the copy. Its disks are kept, and the next copy begins as a clone of them. */
 export function planScrub(vm: Vm, repair: boolean, timeMs: number): VmPlacement {
@@ -39,7 +40,12 @@ export function planScrub(vm: Vm, repair: boolean, timeMs: number): VmPlacement 
 }
 
 /** Ends a copy that may be damaged, so that the next one repairs it. Returns undefined if that is not due. */
-export function planRepair({ placement, status }: Vm, expiry: Expiry, timeMs: number): VmPlacement | undefined {
+export function planRepair(
+  view: StoreView,
+  { placement, status }: Vm,
+  expiry: Expiry,
+  timeMs: number,
+): VmPlacement | undefined {
   const copy = completeDiskCopy(placement);
   if (placement === undefined || copy?.scrub === undefined || !isInDoubt(copy)) return undefined;
   const { toNodeId, scrub } = copy;
@@ -55,7 +61,8 @@ export function planRepair({ placement, status }: Vm, expiry: Expiry, timeMs: nu
   }
   const subject = `the repair of the copy of VM ${placement.vmId}`;
   const leftMs = expiry({ subject, startTimeMs: scrub.timeMs, durationMs: REPAIR_DELAY_MS });
-  return leftMs > 0 ? undefined : endDiskCopy(placement, end);
+  // While the VM's own drive is not well, that drive is the more likely cause.
+  return leftMs > 0 || view.node(copy.fromNodeId)?.driveFault !== undefined ? undefined : endDiskCopy(placement, end);
 }
 
 function notRunning({ intent: { name }, status: { state } }: Vm): BlixardError {

@@ -4,7 +4,7 @@ import { BlixardError } from "#base/errors.ts";
 import type { DriveError } from "#runtime/runtime.ts";
 import type { DriveState } from "#runtime/simulated/simulated-host.ts";
 
-/** A drive that crawls takes this long for each write. */
+/** A drive that crawls takes this long for each write, by default. */
 export const CRAWL_MS = 15_000;
 /** A write that waits for the drive looks this often whether it may go on. */
 const POLL_MS = 250;
@@ -14,6 +14,7 @@ const IO_ERROR: DriveError = { reason: "disk_error", message: "Input/output erro
 
 export class Drive {
   state: DriveState = "well";
+  crawlMs = CRAWL_MS;
 
   /** A write that needs space gets this error. */
   get writeError(): DriveError | undefined {
@@ -23,7 +24,7 @@ export class Drive {
 
   /** Says whether a write that has waited for this long has to wait on. */
   delays(waitedMs = 0): boolean {
-    return this.state === "hanging" || (this.state === "crawling" && waitedMs < CRAWL_MS);
+    return this.state === "hanging" || (this.state === "crawling" && waitedMs < this.crawlMs);
   }
 
   /** Resolves when the drive gets round to a write that begins now. */

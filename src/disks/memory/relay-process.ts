@@ -51,6 +51,11 @@ export class MemoryRelay {
     const lease = { dial, knock, readUptimeMs, renew };
     this.#relay = createRelay({
       clock,
+      setTimer: (delayMs, onDue) =>
+        void clock.delay(delayMs, this.#life.signal).then(
+          () => this.use(onDue),
+          () => undefined,
+        ),
       dial: async (...parts) => this.#dial(...parts),
       lease,
       openLog: (index) => openLogStorage(directory, index),
@@ -135,7 +140,7 @@ export class MemoryRelay {
       const error = server.write(write);
       if (!this.isAlive) continue;
       if (error === undefined) listener.onConfirmed(write.id);
-      else listener.onFailed(error.reason === "disk_full" ? "its disk is full" : error.message);
+      else listener.onFailed(error.reason === "disk_full" ? "full" : "failing");
     }
     if (this.isAlive && server?.hasEnded === true) listener.onFailed();
   }

@@ -128,6 +128,8 @@ function createRelayProcess(daemon: Daemon, guest: Guest): RelayProcess {
       setCopies: (epochs) => look((relay) => relay.setCopies(epochs)),
       status: (epoch) => look((relay) => relay.status(epoch)),
       connect: (...parts) => ask((relay) => void relay.connect(...parts)),
+      beginFill: (epoch) => look((relay) => (relay.beginFill(epoch), true)),
+      finishFill: (epoch) => look((relay) => relay.finishFill(epoch)),
       lock: (epoch, disk, range) => ask((relay) => void (process.unlock = relay.find(disk)?.disk.lock(epoch, range))),
       unlock: () => ask(() => process.endLock()),
       release: () => ask((relay) => relay.release()),

@@ -3,7 +3,7 @@
  * copy whose end the store has confirmed.
  */
 import { BlixardError } from "#base/errors.ts";
-import { type DiskCopyChange, outgoingCopyOf } from "../rules/disk-copy.ts";
+import { type DiskCopyChange, outgoingCopyOf, type WhyEnded } from "../rules/disk-copy.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 
@@ -12,11 +12,6 @@ interface CountedCopiesParts {
   /** Resolves with whether the store has accepted the change. */
   readonly ask: (vmId: string, change: DiskCopyChange, signal: AbortSignal) => Promise<boolean>;
   readonly onAbandoned: () => void;
-}
-
-interface Why {
-  readonly reason: string;
-  readonly hasFailed?: boolean;
 }
 
 export function createCountedCopies({ assignment, ask, onAbandoned }: CountedCopiesParts) {
@@ -42,7 +37,7 @@ export function createCountedCopies({ assignment, ask, onAbandoned }: CountedCop
   }
 
   /** Ends a next copy. @returns false if it is too late, because it has become the copy */
-  async function abandon(vmId: string, { epoch }: VmDiskCopy, why: Why, signal: AbortSignal): Promise<boolean> {
+  async function abandon(vmId: string, { epoch }: VmDiskCopy, why: WhyEnded, signal: AbortSignal): Promise<boolean> {
     if (!(await ask(vmId, { kind: "abandoned", epoch, ...why }, signal))) return false;
     abandonedEpoch = Math.max(abandonedEpoch, epoch);
     onAbandoned();
@@ -56,10 +51,15 @@ export function createCountedCopies({ assignment, ask, onAbandoned }: CountedCop
   }
 
   /** Ends the copy and the next one. @throws BlixardError VM_NOT_ON_NODE */
-  async function forget(from: VmAssignment, reason: string, signal: AbortSignal, hasFailed = false): Promise<void> {
+  async function forget(
+    from: VmAssignment,
+    reason: string,
+    signal: AbortSignal,
+    failure: Omit<WhyEnded, "reason"> = {},
+  ): Promise<void> {
     if (from.spec.diskCopies === 1) return;
     const known = (assignment()?.nextDiskCopy ?? assignment()?.diskCopy)?.epoch ?? 0;
-    if (!(await ask(from.vmId, { kind: "ended", epoch: from.epoch, reason, hasFailed }, signal))) {
+    if (!(await ask(from.vmId, { kind: "ended", epoch: from.epoch, reason, hasFailed: false, ...failure }, signal))) {
       throw new BlixardError("VM_NOT_ON_NODE", `VM ${from.vmName} has another node now`);
     }
     endedEpoch = Math.max(endedEpoch, known);

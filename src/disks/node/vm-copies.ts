@@ -10,6 +10,7 @@
  * The same holds for a next copy: it gets every write and every snapshot until the store has said that it has ended.
  */
 import { BlixardError, causeChain, type ErrorCode, toBlixardError } from "#base/errors.ts";
+import { driveSymptomOf } from "../rules/copy-drive.ts";
 import { isInDoubt } from "../rules/disk-copy.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
@@ -176,7 +177,8 @@ export function createVmCopies(
       failedEpoch = copy.epoch;
       const reason = causeChain(error).join(": ");
       const hasFailed = toBlixardError(error).code !== "VM_STATE_CONFLICT";
-      if (!(await succeeds(copies.forget(current.assignment, reason, signal, hasFailed)))) return;
+      const failure = { hasFailed, driveSymptom: driveSymptomOf(error) };
+      if (!(await succeeds(copies.forget(current.assignment, reason, signal, failure)))) return;
       await endJobs(target);
       sending.logEnd(current, reason);
     }
@@ -190,8 +192,8 @@ export function createVmCopies(
     } catch (error) {
       signal.throwIfAborted();
       const reason = causeChain(error).join(": ");
-      if (await copies.abandon(next.machine.vmId, next.copy, { reason, hasFailed: true }, signal))
-        sending.logEnd(next, reason);
+      const why = { reason, hasFailed: true, driveSymptom: driveSymptomOf(error) };
+      if (await copies.abandon(next.machine.vmId, next.copy, why, signal)) sending.logEnd(next, reason);
     }
   }
 

@@ -8,6 +8,7 @@
  * differs is read and sent under a lock, so that older data never overwrites a write of the guest.
  */
 import { hash } from "node:crypto";
+import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { ALLOCATION, type ByteRange, hasData, isIoError } from "#nbd/nbd-client.ts";
 import type { CopySession, SessionAnswer, SessionRequest } from "./copy-session.ts";
@@ -72,6 +73,20 @@ export async function sendRanges(disk: ComparedDisk, ranges: ByteRanges): Promis
       sendBlocks(disk, await Promise.all(batch.map(read))),
     );
   }
+}
+
+/** Writes the first block of the copy again, and returns how many ms the other host has taken for that. */
+export async function timeWrite({ name, source, session, whileLocked }: ComparedDisk, clock: Clock): Promise<number> {
+  const range = { offset: 0, length: Math.min(SMALL_BLOCK_BYTES, source.sizeBytes) };
+  let durationMs = 0;
+  await whileLocked(range, async () => {
+    const data = await source.read(range.offset, range.length);
+    const startMs = clock.monotonicMs();
+    // Zeros would not have to reach the drive.
+    await session.ask({ kind: "write", disk: name, ranges: [{ ...range, isZero: false }] }, { data });
+    durationMs = clock.monotonicMs() - startMs;
+  });
+  return durationMs;
 }
 
 /** Scattered ranges share one lock and one request, or the round trips would take longer than a full comparison. */

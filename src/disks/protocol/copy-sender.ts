@@ -23,6 +23,7 @@ import { atMost, NOT_NEEDED, pause, succeeds } from "#base/waiting.ts";
 import type { CopyRoute } from "#runtime/other-hosts.ts";
 import type { AwaitStore, CopyStart, MachineDiskCopy, MachineEvent } from "#runtime/runtime.ts";
 import type { Divergence, SenderPorts, SenderState } from "../ports.ts";
+import { MAXIMUM_STALL_MS } from "../rules/copy-drive.ts";
 import { COPY_LEASE_MS } from "../rules/copy-lease.ts";
 import { awaitCopy } from "./await-copy.ts";
 import { sendRecord, sendSnapshots } from "./catch-up.ts";
@@ -69,8 +70,6 @@ export interface CopySenderOptions {
 
 const POLL_MS = 200;
 const KEEP_POLL_MS = 1_000;
-/** A guest that boots does not wait for long, because the other host may have failed while it was stopped. */
-const START_WAIT_MS = 5_000;
 
 export function createCopySender(options: CopySenderOptions): CopySender {
   const { ports, instanceId, clock, lifetime } = options;
@@ -119,11 +118,9 @@ export function createCopySender(options: CopySenderOptions): CopySender {
     const watch = startWatch(route);
     await awaitConnections(watch, options, signal);
     await limitWaits(watch, options, signal, async (either) => {
-      await inTurn(async () => {
-        either.throwIfAborted();
-        await options.exclusively(() => jobs.start(epoch));
-      });
-      await comparisons.sendDifferences(route, session, either, recorded);
+      const startJobs = (): Promise<void> =>
+        inTurn(async () => (either.throwIfAborted(), options.exclusively(() => jobs.start(epoch))));
+      await comparisons.fill({ route, session, recorded }, startJobs, either);
       while (!(await checkJobs(jobs))) await clock.delay(POLL_MS, either);
       await inTurn(async () => {
         either.throwIfAborted();
@@ -143,12 +140,8 @@ export function createCopySender(options: CopySenderOptions): CopySender {
     await watchNext(route, signal, async (either, watch) => {
       const note = (isComplete: boolean): Promise<void> =>
         state.change(() => (either.throwIfAborted(), { next: { epoch, isComplete } }));
-      // No write waits for a host that cannot be reached at all.
       await awaitConnections(watch, options, either);
-      await note(false);
-      // Compared ranges stay equal only if the relay already knows this copy.
-      await relay.openWithCopies(either);
-      await comparisons.sendDifferences(route, session, either);
+      await comparisons.fill({ route, session }, () => note(false).then(() => relay.openWithCopies(either)), either);
       await requireComplete();
       await note(true);
     });
@@ -176,7 +169,8 @@ export function createCopySender(options: CopySenderOptions): CopySender {
     if (start === undefined) return awaitReturn(startWatch(route), options, signal);
     // After a restore of a snapshot that failed here, the other host would still do it before a start from the copy.
     using session = openCopySession(route, clock, signal);
-    await sendRecord(session, await files.readSnapshotRecord(), START_WAIT_MS);
+    // The guest's writes wait meanwhile, and the other host or its drive may have failed while the guest was stopped.
+    await sendRecord(session, await files.readSnapshotRecord(), MAXIMUM_STALL_MS);
     await awaitConnections(startWatch(route), options, signal);
     await inTurn(async () => {
       signal.throwIfAborted();

@@ -8,11 +8,14 @@ import { once } from "node:events";
 import { type Duplex, duplexPair } from "node:stream";
 import * as z from "zod/mini";
 import type { Clock } from "#base/clock.ts";
-import { BlixardError, causeChain } from "#base/errors.ts";
+import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
 import { parseJson, parseValue } from "#base/json.ts";
+import { systemCodeOf } from "#base/system-error.ts";
 import { unlessAborted, withDeadline } from "#base/waiting.ts";
 import { type ByteReader, createByteReader } from "#nbd/byte-reader.ts";
+import { isIoError } from "#nbd/nbd-client.ts";
 import { COPY_CHANNEL, type CopyRoute } from "#runtime/other-hosts.ts";
+import { CopyDriveError, driveTroubles } from "../rules/copy-drive.ts";
 
 const MAXIMUM_PART_BYTES = 2 ** 24;
 const disk = z.string();
@@ -51,6 +54,8 @@ export const divergenceSchema = z.object({
 const answerSchema = z.partial(
   z.object({
     error: z.string(),
+    /** The drive is the cause of the error. */
+    driveTrouble: z.enum(driveTroubles),
     /** The drive cannot read this range. The answer has no hashes, so all its blocks differ. */
     isUnreadable: z.boolean(),
     disks: z.array(z.object({ name: z.string(), sizeBytes: bytes, tags: z.readonly(z.array(z.string())) })),
@@ -99,6 +104,7 @@ export function openCopySession(
     const message = await readMessage(reader);
     transferredBytes += message.text.length + message.data.length;
     const answer = parseJson(answerSchema, message.text, unreadable);
+    if (answer.driveTrouble !== undefined) throw new CopyDriveError(answer.driveTrouble, answer.error);
     if (answer.error !== undefined) throw new Error(answer.error);
     return { ...answer, data: message.data };
   }
@@ -134,12 +140,20 @@ export async function serveCopySession(
     const { text, data } = await readMessage(reader);
     const { epoch, request } = parseJson(envelope, text, unreadable);
     const result = await answer(epoch, parseValue(requestSchema, request, unreadable), data).catch(
-      (error: unknown): SessionAnswer => ({ error: causeChain(error).join(": ") }),
+      (error: unknown): SessionAnswer => ({ error: causeChain(error).join(": "), ...driveTroubleOf(error) }),
     );
     writeMessage(stream, { ...result, data: undefined }, result?.data ?? NOTHING);
     // Otherwise, a node that reads no answers could fill this one's memory with them.
     if (stream.writableNeedDrain) await once(stream, "drain", { signal: closed.signal });
   }
+}
+
+function driveTroubleOf(error: unknown): Pick<SessionAnswer, "driveTrouble"> {
+  const { code } = toBlixardError(error);
+  const systemCode = systemCodeOf(error) ?? "";
+  if (code === "DISK_FULL" || systemCode === "ENOSPC") return { driveTrouble: "full" };
+  const isFailing = isIoError(error) || code === "DATA_DIRECTORY_UNUSABLE" || ["EIO", "EROFS"].includes(systemCode);
+  return isFailing ? { driveTrouble: "failing" } : {};
 }
 
 /** Each end closes with the other. */

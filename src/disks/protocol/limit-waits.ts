@@ -3,6 +3,7 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { NOT_NEEDED, pause, unlessAborted } from "#base/waiting.ts";
 import type { AwaitStore } from "#runtime/runtime.ts";
+import { CopyDriveError, MAXIMUM_STALL_MS } from "../rules/copy-drive.ts";
 import type { RelayWatch } from "./watch-relay.ts";
 
 interface Waiting {
@@ -13,7 +14,7 @@ interface Waiting {
 }
 
 const POLL_MS = 200;
-/** A host that is only slow gets this long. It needs a few seconds to restart a server. */
+/** A host that is only slow gets this long, and so does the drive of a copy that is being filled. It needs a few seconds to restart a server. */
 const MAXIMUM_WAIT_MS = 20_000;
 /** A next copy is given up before its waits can make anything else fail. */
 const NEXT_WAIT_MS = 10_000;
@@ -47,8 +48,8 @@ export async function limitWaits<T>(
     while (await pause(clock, POLL_MS, either)) {
       if (whyToGiveUp(watch, limitMs) === undefined) continue;
       await awaitStore?.(either);
-      const reason = whyToGiveUp(watch, limitMs);
-      if (reason !== undefined) over.abort(unreachable(reason, watch));
+      const failure = whyToGiveUp(watch, limitMs);
+      if (failure !== undefined) over.abort(failure);
     }
   }
   checkWaits().catch((error: unknown) => over.abort(error));
@@ -59,7 +60,15 @@ export async function limitWaits<T>(
   }
 }
 
-function whyToGiveUp({ isGone, waitingMs, silentMs }: RelayWatch, limitMs: number): string | undefined {
+function whyToGiveUp(watch: RelayWatch, limitMs: number): BlixardError | undefined {
+  const { refusal, stalledMs, isFilling } = watch;
+  if (refusal !== undefined) return new CopyDriveError(refusal);
+  if (stalledMs >= (isFilling ? limitMs : MAXIMUM_STALL_MS)) return new CopyDriveError("slow");
+  const reason = whyUnreachable(watch, limitMs);
+  return reason === undefined ? undefined : unreachable(reason, watch);
+}
+
+function whyUnreachable({ isGone, waitingMs, silentMs }: RelayWatch, limitMs: number): string | undefined {
   if (isGone) return "the other node does not answer";
   if (waitingMs >= limitMs) return `writes were not confirmed within ${limitMs / 1000} s`;
   return silentMs >= limitMs ? `the other node did not answer within ${limitMs / 1000} s` : undefined;

@@ -1,15 +1,18 @@
 /**
  * The relay's part of `rules/copy-lease.ts`. It probes the lease server of each copy, which has no disk, so no probe waits
- * for one. Like a write, a renewal needs the answer of every copy.
+ * for one. Like a write, a renewal needs the answer of every copy that is filled.
  *
  * If the answers stop, it knocks at the server's port. The other host's kernel answers that even if its programs get no
  * processor time, which tells a slow host from one that is dead or cut off.
  */
+import { assert } from "#base/assert.ts";
 import type { LeaseStatus, ServerTicket } from "../ports.ts";
 import { COPY_LEASE_MS } from "../rules/copy-lease.ts";
 
 export interface RelayLease {
   setCopies(epochs: readonly number[]): void;
+  /** This copy cannot take the VM over yet, so a renewal does not need its answer. */
+  setFilling(epoch: number | undefined): void;
   /** It has no effect if the present connection serves. */
   connect(epoch: number, ticket: ServerTicket): Promise<void>;
   /** Call this every `PROBE_INTERVAL_MS`. */
@@ -68,12 +71,15 @@ const SILENT_HOST = { knocks: 6, waitMs: 1_150 };
 export function createRelayLease({ readUptimeMs, dial, knock, renew }: LeaseOptions): RelayLease {
   const grantors = new Map<number, Grantor>();
   let copies: readonly number[] = [];
+  let fillingEpoch: number | undefined;
   let renewedMs = -Infinity;
   let isReleased = false;
 
   function renewIfGranted(): void {
-    const grantedMs = Math.min(...copies.map((epoch) => grantors.get(epoch)?.grantedMs ?? -Infinity));
-    if (copies.length === 0 || grantedMs <= renewedMs) return;
+    const counting = copies.filter((epoch) => epoch !== fillingEpoch);
+    const grantedMs = Math.min(...counting.map((epoch) => grantors.get(epoch)?.grantedMs ?? -Infinity));
+    if (counting.length === 0 || grantedMs <= renewedMs) return;
+    assert(!isReleased && grantedMs <= readUptimeMs(), "a lease counts from a probe that each copy has answered");
     renewedMs = grantedMs;
     renew(grantedMs + COPY_LEASE_MS);
   }
@@ -129,6 +135,10 @@ export function createRelayLease({ readUptimeMs, dial, knock, renew }: LeaseOpti
     setCopies(epochs) {
       forget(copies.filter((epoch) => !epochs.includes(epoch)));
       copies = epochs;
+      renewIfGranted();
+    },
+    setFilling(epoch) {
+      fillingEpoch = epoch;
       renewIfGranted();
     },
     async connect(epoch, ticket) {

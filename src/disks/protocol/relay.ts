@@ -7,7 +7,16 @@
  * cheaper, but would need a compiler and a TLS library of its own.
  */
 import type { Clock } from "#base/clock.ts";
-import type { DiskRanges, LogStatus, RelaySettings, RelayStatus, ServerTicket, Ticket } from "../ports.ts";
+import type {
+  DiskRanges,
+  FillProgress,
+  LogStatus,
+  RelaySettings,
+  RelayStatus,
+  ServerTicket,
+  Ticket,
+} from "../ports.ts";
+import { DRIVE_SYMPTOMS, type DriveTrouble, SLOW_WRITE_MS } from "../rules/copy-drive.ts";
 import { createRelayDisk, type GuestWrite, type RelayDisk, type RelayDiskOptions } from "./relay-disk.ts";
 import { createRelayLease, type LeaseOptions } from "./relay-lease.ts";
 import { type ActivityLog, createActivityLog, type LogStorage } from "./activity-log.ts";
@@ -21,6 +30,10 @@ export interface Relay<Write extends GuestWrite> {
   /** A failure becomes the problem in the status. */
   connect(epoch: number, name: string, ticket: Ticket): Promise<void>;
   status(epoch: number): RelayStatus;
+  /** This copy holds up neither the guest's writes nor its lease, until `finishFill` has said that it is done. */
+  beginFill(epoch: number): void;
+  /** Undefined: this relay has not seen the fill begin, so the copy may have missed anything. */
+  finishFill(epoch: number): FillProgress | undefined;
   /** Call this every `PROBE_INTERVAL_MS`. */
   probe(): void;
   /** The guest's writes no longer wait for a copy. */
@@ -41,6 +54,7 @@ export interface RelayedDisk<Write extends GuestWrite> {
 
 export interface RelayOptions<Write extends GuestWrite> {
   readonly clock: Pick<Clock, "now" | "monotonicMs">;
+  readonly setTimer: RelayDiskOptions["setTimer"];
   /** Opens a connection, and passes it to `RelayDisk.connect`. It must refuse a server whose disk has another size. */
   readonly dial: (ticket: ServerTicket, epoch: number, relayed: RelayedDisk<Write>) => Promise<void>;
   readonly lease: LeaseOptions;
@@ -51,6 +65,8 @@ export interface RelayOptions<Write extends GuestWrite> {
 /** The relay reports this about one copy. */
 interface CopyNews {
   problem: string;
+  refusal?: DriveTrouble;
+  readonly confirmed: { quickWrites: number; bytes: number };
   readonly waits: { startTimeMs: number; timeMs: number }[];
   readonly connecting: Set<unknown>;
 }
@@ -59,22 +75,39 @@ const REPORTED_WAIT_MS = 100;
 const MAXIMUM_WAITS = 64;
 
 export function createRelay<Write extends GuestWrite>(options: RelayOptions<Write>): Relay<Write> {
-  const { clock, dial, openLog } = options;
+  const { clock, setTimer, dial, openLog } = options;
   const lease = createRelayLease(options.lease);
   const disks = new Map<string, RelayedDisk<Write>>();
   let logs = new Map<string, ActivityLog>();
   const news = new Map<number, CopyNews>();
   const newsOf = (epoch: number): CopyNews =>
-    news.getOrInsertComputed(epoch, () => ({ problem: "", waits: [], connecting: new Set() }));
+    news.getOrInsertComputed(epoch, () => ({
+      problem: "",
+      confirmed: { quickWrites: 0, bytes: 0 },
+      waits: [],
+      connecting: new Set(),
+    }));
+  let copies: readonly number[] = [];
+  let fillingEpoch: number | undefined;
+
+  function setFilling(epoch: number | undefined): void {
+    fillingEpoch = epoch;
+    lease.setFilling(epoch);
+  }
 
   const diskOptions: RelayDiskOptions = {
     clock,
-    onProblem: (epoch, problem) => void (newsOf(epoch).problem = problem),
-    onConfirmed(epoch, waitedMs) {
-      newsOf(epoch).problem = "";
-      if (waitedMs < REPORTED_WAIT_MS) return;
+    setTimer,
+    onRefused: (epoch, refusal) =>
+      void Object.assign(newsOf(epoch), { refusal, problem: `its drive ${DRIVE_SYMPTOMS[refusal]}` }),
+    onConfirmed(epoch, waitedMs, bytes) {
+      const copy = newsOf(epoch);
+      copy.problem = "";
+      copy.confirmed.bytes += bytes;
+      if (waitedMs < SLOW_WRITE_MS) copy.confirmed.quickWrites++;
+      if (waitedMs < REPORTED_WAIT_MS || epoch === fillingEpoch) return;
       const wait = { startTimeMs: Math.round(clock.now() - waitedMs), timeMs: clock.now() };
-      const { waits } = newsOf(epoch);
+      const { waits } = copy;
       const last = waits.at(-1);
       // Without a daemon, the last one grows.
       const isSame = last !== undefined && (wait.startTimeMs <= last.timeMs || waits.length === MAXIMUM_WAITS);
@@ -86,6 +119,9 @@ export function createRelay<Write extends GuestWrite>(options: RelayOptions<Writ
   return {
     find: (name) => disks.get(name),
     configure(settings) {
+      // A new disk would not know of the fill, so the fill fails.
+      if (!settings.disks.every(({ name, sizeBytes }) => disks.get(name)?.sizeBytes === sizeBytes))
+        setFilling(undefined);
       logs = new Map(
         settings.disks.map(({ name, sizeBytes }, index) => [name, createActivityLog(openLog(index, sizeBytes))]),
       );
@@ -102,6 +138,23 @@ export function createRelay<Write extends GuestWrite>(options: RelayOptions<Writ
     setCopies(epochs) {
       for (const { disk } of disks.values()) disk.setCopies(epochs);
       lease.setCopies(epochs);
+      if (fillingEpoch !== undefined && copies.includes(fillingEpoch) && !epochs.includes(fillingEpoch))
+        setFilling(undefined);
+      copies = epochs;
+    },
+    beginFill(epoch) {
+      for (const { disk } of disks.values()) disk.beginFill(epoch);
+      setFilling(epoch);
+    },
+    finishFill(epoch) {
+      if (epoch !== fillingEpoch) return undefined;
+      const all = Array.from(disks, ([name, { disk }]) => ({ disk: name, ranges: disk.takeMissed() }));
+      const missed = all.filter(({ ranges }) => ranges.length > 0);
+      if (missed.length > 0 || disks.values().some(({ disk }) => disk.hasLateWrites()))
+        return { isDone: false, missed };
+      for (const { disk } of disks.values()) disk.endFill();
+      setFilling(undefined);
+      return { isDone: true, missed };
     },
     async connect(epoch, name, ticket) {
       const relayed = disks.get(name);
@@ -120,7 +173,7 @@ export function createRelay<Write extends GuestWrite>(options: RelayOptions<Writ
       copy.connecting.delete(relayed);
     },
     status(epoch) {
-      const { problem, waits, connecting } = newsOf(epoch);
+      const { problem, refusal, confirmed, waits, connecting } = newsOf(epoch);
       const granted = lease.status(epoch);
       const { connection = "open" } = granted ?? {};
       // Only the ticket of a disk names the lease server. And a path that has stalled the probes has stalled the writes.
@@ -133,6 +186,9 @@ export function createRelay<Write extends GuestWrite>(options: RelayOptions<Writ
           .filter(([, relayed]) => !connecting.has(relayed))
           .map(([name, { sizeBytes }]) => ({ name, sizeBytes })),
         problem,
+        refusal,
+        confirmed: { ...confirmed },
+        isFilling: epoch === fillingEpoch,
         waits: waits.splice(0),
         lease: granted,
       };

@@ -7,13 +7,21 @@ import { createWakeSignal } from "#base/wake-signal.ts";
 import type { CopyRoute } from "#runtime/other-hosts.ts";
 import type { MachineEvent } from "#runtime/runtime.ts";
 import type { RelayLink, RelayStatus } from "../ports.ts";
+import type { DriveTrouble } from "../rules/copy-drive.ts";
 import { COPY_LEASE_MS } from "../rules/copy-lease.ts";
 import { openCopySession } from "./copy-session.ts";
 import type { GuestRelay } from "./guest-relay.ts";
+import { createStallMeter } from "./stall-meter.ts";
 
 export interface RelayWatch {
   /** Writes have been waiting, or the relay has been away, for this long. It is 0 if neither applies. */
   readonly waitingMs: number;
+  /** The copy's drive has refused a write. */
+  readonly refusal: DriveTrouble | undefined;
+  /** That drive has held writes up for this long, while its host answered (`stall-meter.ts`). */
+  readonly stalledMs: number;
+  /** The guest does not wait for this copy. */
+  readonly isFilling: boolean;
   /** The other host has been silent for this long. A guest that has its lease from there may be frozen. */
   readonly silentMs: number;
   /** The other host is not merely slow: its kernel is silent, or its servers have ended and no daemon starts new ones. */
@@ -53,6 +61,8 @@ export function watchRelay(options: RelayWatchOptions, signal: AbortSignal): Rel
   let connectedAtMs = statusAtMs;
   /** Explains why the last request for tickets has failed. */
   let problem = "";
+  const measureStall = createStallMeter();
+  let stalledMs = 0;
   let attempts = 0;
   let retryAtMs = 0;
   let isAsking = false;
@@ -80,10 +90,12 @@ export function watchRelay(options: RelayWatchOptions, signal: AbortSignal): Rel
     const link = await relay.openWithCopies(signal);
     status = await link.status(route.epoch);
     statusAtMs = clock.monotonicMs();
+    stalledMs = measureStall(status, statusAtMs);
     if (status.isConnected) [connectedAtMs, problem] = [statusAtMs, ""];
     for (const wait of status.waits) onWait(wait);
     // A program may give up, and send its span, before the write completes.
-    if (status.waitingMs >= POLL_MS) onWait({ startTimeMs: clock.now() - status.waitingMs, timeMs: clock.now() });
+    if (status.waitingMs >= POLL_MS && status.isFilling !== true)
+      onWait({ startTimeMs: clock.now() - status.waitingMs, timeMs: clock.now() });
     if (status.isConnected && status.waitingMs < POLL_MS) attempts = 0;
     // The other host may hang, and the waits must still be measured.
     const { needTickets } = status;
@@ -103,6 +115,15 @@ export function watchRelay(options: RelayWatchOptions, signal: AbortSignal): Rel
     get waitingMs() {
       const silenceMs = clock.monotonicMs() - statusAtMs;
       return status === undefined ? silenceMs : status.waitingMs;
+    },
+    get refusal() {
+      return status?.refusal;
+    },
+    get stalledMs() {
+      return stalledMs;
+    },
+    get isFilling() {
+      return status?.isFilling === true;
     },
     get silentMs() {
       return status?.lease?.silentMs ?? statusAtMs - connectedAtMs;

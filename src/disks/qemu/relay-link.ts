@@ -27,6 +27,7 @@ import { exists } from "./vm-disks.ts";
 import { connectToQemu } from "#runtime/qemu/monitor/qemu-socket.ts";
 import { CONTROL_SOCKET, QEMU_SOCKET, type RelayCommand } from "./relay-protocol.ts";
 import type { RelayLink, RelayProcess, RelaySettings } from "../ports.ts";
+import { driveTroubles } from "../rules/copy-drive.ts";
 
 const disksSchema = z.array(z.object({ name: z.string(), sizeBytes: z.number() }));
 const statusSchema = z.object({
@@ -34,6 +35,9 @@ const statusSchema = z.object({
   isConnected: z.boolean(),
   needTickets: disksSchema,
   problem: z.string(),
+  refusal: z.optional(z.enum(driveTroubles)),
+  confirmed: z.optional(z.object({ quickWrites: z.number(), bytes: z.number() })),
+  isFilling: z.optional(z.boolean()),
   waits: z.array(z.object({ startTimeMs: z.number(), timeMs: z.number() })),
   lease: z.optional(
     z.object({
@@ -46,11 +50,14 @@ const statusSchema = z.object({
 const rangesSchema = z.array(z.object({ offset: z.number(), length: z.number() }));
 const logStatusSchema = z.object({ loggedBytes: z.number(), writes: z.number() });
 const diskRangesSchema = z.array(z.object({ disk: z.string(), ranges: rangesSchema }));
+const fillSchema = z.nullable(z.object({ isDone: z.boolean(), missed: diskRangesSchema }));
 const noteSchema = z.object({ hypervisor: identitySchema, settings: z.object({ disks: disksSchema }) });
 
 /** When run from source, it is in this folder; in a bundle, it is beside the entry point. */
 const ENTRY = join(import.meta.dirname, import.meta.filename.endsWith(".ts") ? "relay-main.ts" : "../copy-relay.js");
 const RECORD = "relay.json";
+/** It says why a relay has crashed. */
+const ERRORS = "relay.log";
 const TIMEOUT_MS = 20_000;
 /** The unconfirmed writes of all disks must fit. */
 const MAXIMUM_LINE_BYTES = 2 ** 23;
@@ -104,11 +111,12 @@ async function startRelay(
   const rules = { isRelay: true, network: "host", reads: filesOfEntry(ENTRY), niceness: undefined } as const;
   const jailed = confinement.confine(vmId, process.execPath, rules);
   const args = [COMPILER_GUARD, ENTRY, root, JSON.stringify(settings)];
+  await using errors = await open(join(root, ERRORS), "a", 0o600).catch(() => undefined);
   const inherited = [stat.fd, uptime.fd, log.fd, descriptorOf(renewals)];
   const start = (...listeners: readonly number[]): Promise<ChildHandle> =>
     startKeptProcess(
       join(root, RECORD),
-      { ...jailed, args, extra: [...listeners, ...inherited], stdout: "pipe", stderr: "ignore" },
+      { ...jailed, args, extra: [...listeners, ...inherited], stdout: "pipe", stderr: errors?.fd ?? "ignore" },
       { hypervisor, settings },
     );
   const child = await listenAtPath(join(root, CONTROL_SOCKET), (control) =>
@@ -160,6 +168,8 @@ async function openLink(root: string, clock: Clock): Promise<RelayLink> {
     setCopies: async (epochs) => void (await ask({ kind: "targets", epochs }, z.null())),
     status: (epoch) => ask({ kind: "status", epoch }, statusSchema),
     connect: async (epoch, disk, ticket) => void (await ask({ kind: "connect", epoch, disk, ticket }, z.null())),
+    beginFill: async (epoch) => (await ask({ kind: "begin_fill", epoch }, z.nullable(z.boolean()))) === true,
+    finishFill: async (epoch) => (await ask({ kind: "finish_fill", epoch }, fillSchema)) ?? undefined,
     lock: async (epoch, disk, range) => void (await ask({ kind: "lock", epoch, disk, range }, z.null())),
     unlock: () => ask({ kind: "unlock" }, rangesSchema),
     release: async () => void (await ask({ kind: "release" }, z.null())),

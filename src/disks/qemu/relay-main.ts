@@ -6,9 +6,10 @@
  *
  * It runs in the jail, and has no file of the VM but its activity log. The directory only identifies it in `ps`.
  */
-import { readSync } from "node:fs";
+import { readSync, writeSync } from "node:fs";
 import { connect, createServer, Socket } from "node:net";
 import { basename } from "node:path";
+import { onFailedAssertion } from "#base/assert.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import type { ByteRange } from "#nbd/nbd-client.ts";
 import { parseProcessStat } from "#process/identity.ts";
@@ -30,12 +31,23 @@ const MAXIMUM_OPTION_BYTES = 4096;
 const MAXIMUM_CONNECTIONS = 48;
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 const KNOCK_TIMEOUT_MS = 2_000;
+const STDERR = 2;
+
+// A relay that has ended confirms no write and renews no lease. A handler that caught the error could go on doing both.
+onFailedAssertion(({ message }) => {
+  try {
+    writeSync(STDERR, `${message}\n`);
+  } finally {
+    process.exit(1);
+  }
+});
 
 const [, settingsText = ""] = process.argv.slice(2);
 const renewals = new Socket({ fd: DESCRIPTORS.renewals, readable: false });
 renewals.on("error", () => undefined);
 const relay = createRelay<NbdWrite>({
   clock: { now: Date.now, monotonicMs: () => performance.now() },
+  setTimer: (delayMs, onDue) => void setTimeout(onDue, delayMs),
   dial: async (ticket, epoch, { disk, sizeBytes }) => connectServer(disk, epoch, await dial(ticket, sizeBytes)),
   openLog: (...part) => openLogStorage(DESCRIPTORS.activityLog, ...part),
   lease: {
@@ -114,6 +126,10 @@ function serveDaemon(socket: Socket): void {
         return relay.setCopies(command.epochs);
       case "status":
         return relay.status(command.epoch);
+      case "begin_fill":
+        return (relay.beginFill(command.epoch), true);
+      case "finish_fill":
+        return relay.finishFill(command.epoch);
       case "connect":
         return void relay.connect(command.epoch, command.disk, command.ticket);
       case "lock":

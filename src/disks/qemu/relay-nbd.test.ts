@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { type Duplex, duplexPair } from "node:stream";
 import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { createRelayDisk } from "../protocol/relay-disk.ts";
+import { createRelayDisk, FILL_WAIT } from "../protocol/relay-disk.ts";
 import { connectServer as connectNbdServer, type NbdWrite, serveQemu } from "./relay-nbd.ts";
 
 const COPY = 2;
@@ -51,16 +51,22 @@ function connectTo(accept: (stream: Duplex) => void) {
 function createScene(copies = [COPY]) {
   const time = { nowMs: 0 };
   const problems: string[] = [];
+  const timers: (() => void)[] = [];
   const clock = { monotonicMs: () => time.nowMs };
   const relay = createRelayDisk<NbdWrite>({
     clock,
     onConfirmed() {},
-    onProblem: (_epoch, problem) => problems.push(problem),
+    onRefused: (_epoch, refusal) => problems.push(refusal),
+    setTimer: (_delayMs, onDue) => timers.push(onDue),
   });
   relay.setCopies(copies);
   const connectServer = (epoch = COPY) => connectTo((stream) => connectNbdServer(relay, epoch, stream));
   const connectQemu = () => connectTo((stream) => serveQemu(relay, stream));
-  return { relay, time, problems, connectServer, connectQemu, qemu: connectQemu(), server: connectServer() };
+  function pass(durationMs: number): void {
+    time.nowMs += durationMs;
+    for (const onDue of timers.splice(0)) onDue();
+  }
+  return { relay, time, pass, problems, connectServer, connectQemu, qemu: connectQemu(), server: connectServer() };
 }
 
 test("QEMU never hears of a write that the copy refuses: it waits, and the next server gets it", async () => {
@@ -69,7 +75,7 @@ test("QEMU never hears of a write that the copy refuses: it waits, and the next 
   await qemu.send(writes.subarray(0, 10), writes.subarray(10, 600), writes.subarray(600));
   assert.deepEqual(await server.received(), writes);
   await server.send(aReply(2), aReply(1, NO_SPACE));
-  assert.deepEqual([await qemu.received(), server.isClosed(), problems], [aReply(2), true, ["its disk is full"]]);
+  assert.deepEqual([await qemu.received(), server.isClosed(), problems], [aReply(2), true, ["full"]]);
   time.nowMs = 5000;
   const next = connectServer();
   assert.deepEqual(
@@ -93,6 +99,35 @@ test("a write to a locked range reaches the copy only afterwards, and others pas
     [4096, 7680].map((offset) => ({ offset, length: 512 })),
   );
   assert.deepEqual(await server.received(), aWrite(2, 7680));
+});
+
+test("a copy that is being filled holds no write up, and gets no newer one while an older one may still arrive", async () => {
+  const { relay, pass, qemu, server } = createScene();
+  relay.beginFill(COPY);
+  await qemu.send(aWrite(1, 0));
+  pass(FILL_WAIT.idleMs);
+  assert.deepEqual([await qemu.received(), await server.received()], [aReply(1), aWrite(1, 0)]);
+  // QEMU uses the ID again.
+  await qemu.send(aWrite(1, 2 ** 20));
+  assert.deepEqual([await qemu.received(), await server.received()], [aReply(1), undefined]);
+  assert.deepEqual(relay.takeMissed(), [{ offset: 2 ** 20, length: 2 ** 16 }]);
+  assert.throws(() => relay.endFill(), /a copy that counts has missed no write/);
+  await server.send(aReply(1));
+  assert.deepEqual([await qemu.received(), relay.takeMissed()], [undefined, [{ offset: 0, length: 2 ** 16 }]]);
+  relay.endFill();
+  await qemu.send(aWrite(1, 0));
+  pass(60_000);
+  assert.deepEqual([await qemu.received(), await server.received()], [undefined, aWrite(1, 0)]);
+});
+
+test("a write that passes a next copy by still waits for the complete one", async () => {
+  const { relay, pass, qemu, server } = createScene([COPY, COPY + 1]);
+  relay.beginFill(COPY + 1);
+  await qemu.send(aWrite(1, 0));
+  pass(60_000);
+  assert.equal(await qemu.received(), undefined);
+  await server.send(aReply(1));
+  assert.deepEqual(await qemu.received(), aReply(1));
 });
 
 test("the server must sync a trim before it confirms it", async () => {

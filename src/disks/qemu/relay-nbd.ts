@@ -61,7 +61,7 @@ export function connectServer(disk: RelayDisk<NbdWrite>, epoch: number, server: 
   readMessages(server, REPLY.bytes, lengthOfReply, (reply) => {
     const error = reply.readUInt32BE(4);
     if (error === 0) listener.onConfirmed(reply.readBigUInt64BE(8));
-    else listener.onFailed(error === NO_SPACE ? "its disk is full" : `it refuses writes with error ${error}`);
+    else listener.onFailed(error === NO_SPACE ? "full" : "failing");
   });
 }
 

@@ -6,7 +6,7 @@ import type { RelaySettings, Ticket } from "../ports.ts";
 export type RelayCommand =
   | { readonly kind: "targets"; readonly epochs: readonly number[] }
   | { readonly kind: "configure"; readonly settings: RelaySettings }
-  | { readonly kind: "status"; readonly epoch: number }
+  | { readonly kind: "status" | "begin_fill" | "finish_fill"; readonly epoch: number }
   | { readonly kind: "connect"; readonly epoch: number; readonly disk: string; readonly ticket: Ticket }
   /** One lock at a time. It ends with the daemon's connection. */
   | { readonly kind: "lock"; readonly epoch: number; readonly disk: string; readonly range: ByteRange }

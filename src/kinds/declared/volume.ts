@@ -443,7 +443,9 @@ export function whyVmHasNoCopy(vm: Vm, silent: readonly string[]): string {
   const { placement, status, intent } = vm;
   const copy = placement?.diskCopy;
   const when = (event: string): string => `it gets its second copy when ${event}`;
-  if (copy?.state === "copying") return `it is being copied to ${copy.toNodeId}`;
+  const drive = copy?.failedDrive;
+  if (copy?.state === "copying" && copy.toNodeId !== drive?.nodeId) return `it is being copied to ${copy.toNodeId}`;
+  if (drive !== undefined) return `it has no second copy, because the drive of ${drive.nodeId} ${drive.symptom}`;
   if (silent.length > 0) return `${silent.join()} does not answer`;
   if (copy?.state === "complete") return `a scrub has found that its copy on ${copy.toNodeId} differs`;
   if (currentMigration(placement) !== undefined) return when(`VM ${intent.name} has moved`);

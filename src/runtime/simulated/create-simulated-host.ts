@@ -10,7 +10,7 @@ import { endUse, type Host } from "./host-state.ts";
 import { startSimulatedGuardian } from "./simulated-guardian.ts";
 import { EMPTY, type SimulatedHost, type SimulatedHostOptions } from "./simulated-host.ts";
 import { dataWith } from "#disks/memory/disk-data.ts";
-import { Drive } from "#disks/memory/drive.ts";
+import { CRAWL_MS, Drive } from "#disks/memory/drive.ts";
 
 export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHost {
   const { clock } = options;
@@ -99,7 +99,8 @@ export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHos
       // A job that only verifies a backup has no file for it.
       if (host.parts.has(to)) overwriteFile(fileOfPart(host, to), dataWith(content));
     },
-    setDrive(state) {
+    setDrive(state, { crawlMs = CRAWL_MS } = {}) {
+      host.drive.crawlMs = crawlMs;
       host.drive.state = state;
       if (host.drive.writeError === undefined) for (const guest of host.guests.values()) guest.repairDisk();
     },

@@ -55,7 +55,7 @@ export type SimulatedFault = "launch_fails" | "boot_hangs" | "shutdown_is_ignore
  * - `failing`: every write and every change of a file fails, and a guest that writes is halted.
  * - `full`: that holds only for what needs space.
  * - `hanging`: writes and changes wait until the state changes.
- * - `crawling`: each of them takes `CRAWL_MS`.
+ * - `crawling`: each of them takes `crawlMs`, by default `CRAWL_MS`.
  */
 export type DriveState = "well" | "failing" | "full" | "hanging" | "crawling";
 
@@ -181,7 +181,7 @@ export interface SimulatedHost {
   readPart(part: PartSource): number;
   writePart(part: PartDestination, content: number): void;
   /** The state outlives a power cut. Guests that the drive has halted run again as soon as it refuses no writes. */
-  setDrive(state: DriveState): void;
+  setDrive(state: DriveState, options?: { readonly crawlMs?: number }): void;
   readonly driveState: DriveState;
   /** Meanwhile, the servers of copies get no processor time. The kernel still answers. */
   setStarved(isStarved: boolean): void;

@@ -12,7 +12,7 @@ import { contentsOn, type Scene, scenario } from "./scene.ts";
 
 async function scrubAfter(scene: Scene, side: "first" | "second", damage: "rot" | "loseSector") {
   await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
-  const places = await scene.createCopiedVm({ disks: [], volumes: ["data"] });
+  const places = await scene.createCopiedVm({ disks: [], diskCopies: 1, volumes: ["data"] });
   scene.damage(places[side], damage);
   await scene.settle(scene.vms.scrubVm({ vm: "db" }));
   return places;
@@ -69,7 +69,7 @@ describe("a copy that differs", () => {
   scenario("can be chosen with all its writes if the VM's own disk has rotted", { nodes: 2 }, async (scene) => {
     const { first, second } = await scene.createCopiedVm();
     // A simulated guest on a rotted disk would write only garbage.
-    for (const guest of first.host.guests.values()) guest.isHung = true;
+    for (const guest of first.host.guests.values()) Object.assign(guest, { write() {} });
     const contents = contentsOn(first);
     scene.damage(first, "rot");
     await scene.settle(scene.vms.scrubVm({ vm: "db" }));

@@ -350,15 +350,11 @@ describe("a VM that has a complete copy", () => {
     },
   );
 
-  scenario("keeps it when the relay and the servers crash, and while the second disk is full", async (scene) => {
+  scenario("keeps it when the relay and the servers crash", async (scene) => {
     const { first, second } = await scene.createCopiedVm();
     const diskCopy = await copyOf(scene);
     for (const { host } of [first, second]) host.killCopyProcesses();
-    await scene.pass(5_000);
-    second.host.setDrive("full");
-    await scene.pass(10_000);
-    second.host.setDrive("well");
-    await scene.pass(60_000);
+    await scene.pass(30_000);
     await scene.expectVm("db", { state: "running", diskCopy });
     assert.deepEqual(contentsOn(second), contentsOn(first));
   });
