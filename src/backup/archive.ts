@@ -39,6 +39,11 @@ export interface Archive {
    * @throws BlixardError BACKUP_NOT_FOUND, BACKUP_DAMAGED, DISK_FULL
    */
   restore(target: TargetAccess, request: RestoreRequest, call: ArchiveCall): Promise<void>;
+  /**
+   * Reads a share of the chunks that backups need, and all that are marked as damaged. It marks what it cannot use, so
+   * that the next backup with that content writes it again. It leaves out the backups that `list` calls unreadable.
+   */
+  scrub(target: TargetAccess, request: ScrubRequest, call: ArchiveCall): Promise<ScrubResult>;
   /** Removes backups from the list; `prune` frees their space. Idempotent. */
   delete(target: TargetAccess, ids: readonly string[], call: ArchiveCall): Promise<void>;
   /**
@@ -87,6 +92,20 @@ export interface RestoreRequest {
   readonly parts: readonly PartDestination[];
 }
 
+export interface ScrubRequest {
+  /** Each chunk is in exactly one of `count` shares, whichever backups have it. Undefined: no share is read. */
+  readonly share: { readonly index: number; readonly count: number } | undefined;
+  /** These backups were damaged. One that no longer shows damage is read in full. */
+  readonly suspectIds: readonly string[];
+}
+
+export interface ScrubResult {
+  readonly readBytes: number;
+  readonly damaged: readonly { readonly id: string; readonly reason: string }[];
+  /** All data of these suspects is right. */
+  readonly intactIds: readonly string[];
+}
+
 export interface PruneResult {
   readonly removedChunks: number;
   readonly freedBytes: number;
@@ -105,6 +124,7 @@ export function adaptTargets(archive: Archive, adapt: (target: TargetAccess) => 
     get: async (target, id, call) => archive.get(adapt(target), id, call),
     write: async (target, request, call) => archive.write(adapt(target), request, call),
     restore: async (target, request, call) => archive.restore(adapt(target), request, call),
+    scrub: async (target, request, call) => archive.scrub(adapt(target), request, call),
     delete: async (target, ids, call) => archive.delete(adapt(target), ids, call),
     prune: async (target, call) => archive.prune(adapt(target), call),
     removeIfEmpty: async (target, call) => archive.removeIfEmpty(adapt(target), call),

@@ -11,6 +11,7 @@ import type { Job } from "./jobs/job.ts";
 import { pruneChunks } from "./jobs/prune-chunks.ts";
 import { removeEmptyTarget } from "./jobs/remove-target.ts";
 import { listBackups, requireManifest, restoreBackup } from "./jobs/restore-backup.ts";
+import { scrubChunks } from "./jobs/scrub-chunks.ts";
 import { writeBackup } from "./jobs/write-backup.ts";
 import { createFolderStore } from "./stores/folder-store.ts";
 import type { ObjectStore } from "./stores/object-store.ts";
@@ -75,6 +76,7 @@ export function createDirectArchive(options: DirectArchiveOptions): Archive {
       }),
     write: (target, request, call) => runChecked(target, call, (job) => writeBackup(job, request)),
     restore: (target, request, call) => runChecked(target, call, (job) => restoreBackup(job, request)),
+    scrub: (target, request, call) => runChecked(target, call, (job) => scrubChunks(job, request)),
     delete: (target, ids, call) =>
       runChecked(target, call, async ({ repository }) => {
         for (const id of ids) await repository.deleteManifest(id);

@@ -68,6 +68,8 @@ function perform(
       return archive.write(target, task.request, call);
     case "restore":
       return archive.restore(target, task.request, call);
+    case "scrub":
+      return archive.scrub(target, task.request, call);
     default:
       return archive[task.method](target, call);
   }

@@ -92,13 +92,14 @@ export function createArchive({ clock, tasks, folders, entry = workerEntry(), ..
     delete: (target, ids, call) => run(target, { method: "delete", ids }, call),
     write: (target, request, call) => run(target, { method: "write", request }, call),
     restore: (target, request, call) => run(target, { method: "restore", request }, call),
+    scrub: (target, request, call) => run(target, { method: "scrub", request }, call),
     prune: (target, call) => run(target, { method: "prune" }, call),
     removeIfEmpty: (target, call) => run(target, { method: "removeIfEmpty" }, call),
   };
 }
 
 function isBulk({ method }: WorkerTask): boolean {
-  return method === "write" || method === "restore" || method === "prune";
+  return method === "write" || method === "restore" || method === "prune" || method === "scrub";
 }
 
 /** When run from source, it is in this folder; in a bundle, it is beside the entry point. */

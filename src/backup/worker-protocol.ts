@@ -9,7 +9,7 @@ import * as z from "zod/mini";
 import { BlixardError, type ErrorCode, errorCodes } from "#base/errors.ts";
 import { Secret } from "#base/secret.ts";
 import type { TargetAccess } from "#model/backup/archive.ts";
-import type { RestoreRequest, WriteRequest } from "./archive.ts";
+import type { RestoreRequest, ScrubRequest, WriteRequest } from "./archive.ts";
 import { summarySchema } from "./format/manifest.ts";
 import type { LockHolder } from "./jobs/job-host.ts";
 
@@ -22,7 +22,8 @@ export type WorkerTask =
   | { readonly method: "get"; readonly id: string }
   | { readonly method: "delete"; readonly ids: readonly string[] }
   | { readonly method: "write"; readonly request: WriteRequest }
-  | { readonly method: "restore"; readonly request: RestoreRequest };
+  | { readonly method: "restore"; readonly request: RestoreRequest }
+  | { readonly method: "scrub"; readonly request: ScrubRequest };
 
 export interface WorkerRequest {
   readonly version: number;
@@ -59,17 +60,20 @@ export const workerMessageSchema = z.discriminatedUnion("kind", [
 
 export type WorkerMessage = z.output<typeof workerMessageSchema>;
 
+const backupsWithReasons = z.array(z.object({ id: z.string(), reason: z.string() }));
+
 export const resultSchemas = {
   prepare: z.object({ isNew: z.boolean() }),
   tryWriting: z.undefined(),
   list: z.object({
     backups: z.array(summarySchema),
-    unreadable: z.array(z.object({ id: z.string(), reason: z.string() })),
+    unreadable: backupsWithReasons,
   }),
   get: z.extend(summarySchema, { settings: z.string() }),
   delete: z.undefined(),
   write: summarySchema,
   restore: z.undefined(),
+  scrub: z.object({ readBytes: count, damaged: backupsWithReasons, intactIds: z.array(z.string()) }),
   prune: z.object({
     removedChunks: count,
     freedBytes: count,

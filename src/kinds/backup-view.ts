@@ -17,6 +17,8 @@ export interface BackupView {
   /** The jobs that wait or run. */
   readonly activeJobs: ReadonlyMap<string, BackupJob>;
   jobsOfVm(vm: VmInProject): readonly BackupJob[];
+  /** The jobs that back up this volume, alone or with a VM. */
+  jobsWithVolume(volume: VmInProject): readonly BackupJob[];
   /** The backups by the ID of the target, then by that of the backup. */
   readonly inTargets: ReadonlyMap<string, ReadonlyMap<string, Backup>>;
   ofVm(vm: VmInProject): readonly Backup[];

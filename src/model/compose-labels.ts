@@ -2,7 +2,7 @@
 
 /** A VM, a group or a job has its own name in this label. */
 export const SERVICE_LABEL = "compose.service";
-/** A VM with volumes has the name of its stack in this label. */
+/** A VM or a job with volumes has the name of its stack in this label. */
 export const DATA_LABEL = "compose.data";
 /** A volume has its key in this label, unless its name is the key. See `cli/compose/translate/volume-names.ts`. */
 export const VOLUME_KEY_LABEL = "compose.key";

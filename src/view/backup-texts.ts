@@ -80,6 +80,7 @@ const ACTIVITIES: Readonly<Record<BackupJobKind, string>> = {
   test: "testing",
   delete: "deleting a backup",
   prune: "pruning",
+  scrub: "scrubbing",
 };
 
 /** Beside the name of a VM, where "running" would be taken for the state of the VM. */

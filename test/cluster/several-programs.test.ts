@@ -1,11 +1,13 @@
 /** A web server and a worker from another image share one volume with two copies, through all that moves their VM. */
 import assert from "node:assert/strict";
-import { writeFile } from "node:fs/promises";
+import { stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
+import { BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { VmService, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { VolumeService } from "#gen/api/blixard/v1/volume_pb.ts";
-import { KEY_TEXT } from "#test/support/archive-scene.ts";
+import { hasEnded } from "#kinds/declared/backup/backup-records.ts";
+import { filesIn, KEY_TEXT } from "#test/support/archive-scene.ts";
 import { newTargetFolder } from "#test/support/backup-root.ts";
 import { ContainerVm, importShellImage } from "#test/support/container-vm.ts";
 import { waitFor } from "#test/support/wait-for.ts";
@@ -18,7 +20,7 @@ const WORKER = `cd /uploads; while :; do
   sleep 1
 done`;
 
-test("a web server and its worker go on with their uploads after a move, a failover and a restore", (context) =>
+test("a web server and its worker go on with their uploads after a move, a failover, a fill and a restore", (context) =>
   withCluster(context, { nodes: 3, driver: "qemu" }, async (cluster) => {
     let caller = cluster.machine(1);
     const run = (line: string, ...more: readonly string[]) => caller.node.json([...line.split(" "), ...more]);
@@ -40,7 +42,7 @@ test("a web server and its worker go on with their uploads after a move, a failo
     await run("volume create uploads --size 64MiB --copies 2");
     await run(
       "vm create shop --image web --memory 128MiB --volume uploads:/uploads --wait --program",
-      "worker --image jobs",
+      "worker --image jobs --volume uploads",
     );
     await untilCopied();
     await shell("echo own >/note; sync", "worker");
@@ -67,6 +69,11 @@ test("a web server and its worker go on with their uploads after a move, a failo
     await writeFile(key, KEY_TEXT);
     await run(`backup target create nas ${newTargetFolder()} --key-file ${key}`);
     const { backupId } = await caller.node.json<{ backupId: string }>(["backup", "create", "shop", "--wait"]);
+    await upload("ruined");
+    await run("volume fill uploads");
+    await upload("fourth");
+    assert.equal(await shell("cd /uploads; cat *.out", "worker"), "FIRST\nFOURTH\nSECOND\nTHIRD\n");
+
     await run("vm update shop --remove-program worker");
     await run("vm restart shop --wait");
     await waitFor("the image is free", async () => (await caller.node.cli(["image", "delete", "jobs"])).exitCode === 0);
@@ -77,4 +84,43 @@ test("a web server and its worker go on with their uploads after a move, a failo
       await again.shell("cat /version /note /uploads/third.out", "--program", "worker"),
       "jobs\nown\nTHIRD\n",
     );
+
+    // A policy backs up one volume from the disks of its running VM, and another one that is detached.
+    await again.shell("echo last >/uploads/note; sync");
+    await run("vm delete again --force --wait");
+    await shell("sync");
+    for (const name of ["uploads", "uploads-2"]) await run(`volume update ${name} --label keep=yes`);
+    const folder = newTargetFolder();
+    await run(`backup target create volumes ${folder} --key-file ${key}`);
+    await run("backup policy create often --select keep=yes --target volumes --schedule", "@every 1m");
+    const api = caller.client(BackupService);
+    const listed = async () => (await api.listBackups({ target: "volumes" })).backups;
+    await waitFor("both backups", async () => new Set((await listed()).map(({ vm }) => vm)).size === 2);
+    await run("backup policy pause often");
+    await waitFor("the end of its jobs", async () => (await api.listBackupJobs({})).jobs.every(hasEnded));
+
+    // The data rots, and the next run repairs it, although it has not changed. The lists of chunks are the smallest objects.
+    const sizes = await Array.fromAsync(await filesIn(join(folder, "chunks")), async (path) => ({
+      path,
+      size: (await stat(path)).size,
+    }));
+    const smallest = Math.min(...sizes.map(({ size }) => size));
+    for (const { path, size } of sizes) if (size > smallest) await writeFile(path, "rot", { flag: "r+" });
+    const [attached, detached] = await Array.fromAsync(["uploads", "uploads-2"], async (name) => {
+      assert.match((await caller.node.cli(["backup", "verify", name, "--wait"])).stderr, /the backup is damaged/);
+      return (await api.getBackup({ backup: { name } })).id;
+    });
+    await run("backup policy resume often");
+    await waitFor(
+      "their repair",
+      async () =>
+        (await listed()).filter(({ id, dataCheck }) => [attached, detached].includes(id) && dataCheck?.failure === "")
+          .length === 2,
+    );
+    await run("backup policy pause often");
+    await run(`backup restore ${attached} --as attached --wait`);
+    await run(`backup restore ${detached} --as detached --wait`);
+    await run("vm create reader --image web --memory 128MiB --volume attached:/uploads --volume detached:/d --wait");
+    const reader = new ContainerVm(caller.node, "reader");
+    assert.equal(await reader.shell("cat /uploads/fourth.out /d/note"), "FOURTH\nlast\n");
   }));

@@ -137,7 +137,11 @@ test("staging comes from the file of production, and gets its data and its passw
   assert.match(await withCredential(both, `${fill} --at 2020-01-01`), /no backup of "pgdata" from 2020/);
 
   await admin("volume create extra --size 64MiB --project staging");
-  const again = await withCredential(both, fill);
+  const unasked = await withCredential(both, fill);
+  assert.match(unasked, /^exit 2\n.*can then read these secrets of project shop: db-password\..*add --yes/s);
+  const restore = "backup restore db --from shop --project staging --as copy --stopped";
+  assert.match(await withCredential(both, restore), /^exit 2\n.*secrets of project shop: db-password\..*add --yes/s);
+  const again = await withCredential(both, `${fill} --yes`);
   assert.match(again, /^exit 0\nwarning: there is no backup of "extra"/);
   assert.match(again, /--keep-secret: db-password\.\nMeanwhile, these stop: VM db\./, "both have the same password");
   assert.match(again, /Job \S+ does that, also if this command ends/);
@@ -145,7 +149,7 @@ test("staging comes from the file of production, and gets its data and its passw
   // Only the restore itself notices that the new volume does not fit beside the old ones.
   const filled = await get("volume get pgdata");
   await admin("project update staging --max-disk 130MiB");
-  assert.match(await withCredential(both, fill), /^exit 1\n.*these stop: VM db.*QUOTA_EXCEEDED/s);
+  assert.match(await withCredential(both, `${fill} --yes`), /^exit 1\n.*these stop: VM db.*QUOTA_EXCEEDED/s);
   assert.equal((await get("volume get pgdata")).metadata.id, filled.metadata.id, "a failed restore replaces nothing");
   assert.partialDeepStrictEqual(await get("vm get db"), {
     vm: { spec: { volumes: ["pgdata:/data"] }, status: { state: "VM_STATE_RUNNING" } },

@@ -38,6 +38,7 @@ export const noArchive: Archive = {
   tryWriting: notHere,
   write: notHere,
   restore: notHere,
+  scrub: notHere,
   delete: notHere,
   prune: notHere,
   removeIfEmpty: async () => ({ isRemoved: false }),

@@ -241,6 +241,7 @@ export const sharedLimits: readonly Table[] = [
       ["trace rules", ...slots(traceRuleLimits.rules), integration("shared-storage")],
       ["running backups", ...slots(jobLimits.backups), test("src/control/backup/plan-jobs")],
       ["running restores", ...slots(jobLimits.restores), test("src/control/backup/plan-jobs")],
+      ["running scrubs of backup targets", ...slots(jobLimits.scrubs), test("src/control/backup/plan-jobs")],
       ["running tests of backups", ...slots(jobLimits.tests), test("src/control/backup/plan-jobs")],
       [
         "running checks, prunes and deletions of backups",

@@ -21,7 +21,7 @@ import { digestOfImage } from "#image/manifest.ts";
 import { projectOfTarget } from "#kinds/declared/backup/backup-records.ts";
 import { accessOf } from "#kinds/declared/backup/backup-target.ts";
 import { dataOf, type VolumeObject } from "#kinds/declared/volume.ts";
-import type { BackupPart, PartSource, TargetAccess } from "#model/backup/archive.ts";
+import type { BackupPart, BackupSummary, ChangeHint, PartSource, TargetAccess } from "#model/backup/archive.ts";
 import { isLive } from "#disks/rules/disk-set.ts";
 import {
   fileArchivesOf,
@@ -45,6 +45,7 @@ import {
   type VolumeDisk,
   volumeDisksOf,
 } from "#disks/rules/vm-volumes.ts";
+import type { DiskReading, ReadRequest } from "#runtime/disk-backups.ts";
 import type { Runtime } from "#runtime/runtime.ts";
 import type { ActiveSpan, Telemetry } from "#telemetry/port.ts";
 import type { AgentVm } from "../agent.ts";
@@ -149,11 +150,7 @@ async function backUp(environment: TransferEnvironment, work: Work, transfer: Tr
     ],
     hint,
   };
-  const summary = await archive.write(access, request, call).catch(async (error: unknown) => {
-    throw toBlixardError(await reading.explain(error));
-  });
-  // An earlier attempt may have written it. Then it lacks what has changed since.
-  if (summary.timeMs === timeMs) await reading.commit();
+  const summary = await finishReading(reading, archive.write(access, request, call));
   span.setAttributes({
     "blixard.backup.read_size": summary.readBytes,
     "blixard.backup.added_size": summary.addedBytes,
@@ -248,24 +245,78 @@ function doesNotFit(name: string): BlixardError {
 }
 
 async function backUpVolume(
-  { archive, clock, clusterId, runtime }: TransferEnvironment,
+  environment: TransferEnvironment,
   { job, access, call }: Work,
   transfer: Transfer,
   volume: TransferredVolume,
 ): Promise<Backup> {
-  await using reading = await runtime.backups.readVolume(
-    { volumeId: volume.id, diskSetId: volume.diskSetId },
-    volume.part,
-  );
+  const { archive, clock, clusterId, runtime } = environment;
   const { project, vmId, vm: vmName } = job;
-  const { settings = create(BackupSettingsSchema) } = transfer;
-  const timeMs = Math.round(clock.now());
-  const request = {
-    description: { ...identify(job, transfer), clusterId, project, vmId, vmName, timeMs, guest: "none" },
-    settings: toJsonString(BackupSettingsSchema, settings),
-    parts: reading.parts,
-  } as const;
-  return backupOf(await archive.write(access, request, call), { ...job, clusterId });
+
+  async function write(parts: readonly PartSource[], timeMs: number, hint?: ChangeHint) {
+    const { settings = create(BackupSettingsSchema) } = transfer;
+    // The volume may have grown while the transfer waited.
+    const partBytes = BigInt(parts[0]?.sizeBytes ?? 0);
+    const volumes = settings.volumes.map((each) =>
+      each.sizeBytes < partBytes ? { ...each, sizeBytes: partBytes } : each,
+    );
+    const description = {
+      ...identify(job, transfer),
+      clusterId,
+      project,
+      vmId,
+      vmName,
+      timeMs,
+      guest: "none",
+    } as const;
+    const request = {
+      description,
+      settings: toJsonString(BackupSettingsSchema, { ...settings, volumes }),
+      parts,
+      hint,
+    };
+    return archive.write(access, request, call);
+  }
+
+  if (transfer.vmId === "") {
+    await using file = await runtime.backups.readVolume(
+      { volumeId: volume.id, diskSetId: volume.diskSetId },
+      volume.part,
+    );
+    return backupOf(await write(file.parts, Math.round(clock.now())), { ...job, clusterId });
+  }
+  const assignment = requireAssignment(environment, transfer.vmId);
+  // The changes of each volume count from its own last backup.
+  const tracking = { series: `${job.targetId}-${volume.id}`, backupId: job.backupId };
+  await using reading = await holdDisks(environment, assignment, call.signal, tracking);
+  const disk = attachedVolumes(requireAssignment(environment, transfer.vmId)).find(
+    (each) => each.volume.id === volume.id,
+  );
+  const part = reading.parts.find(({ name }) => name === disk?.name);
+  if (part === undefined) throw lacksVolume(assignment.vmName, volume.part);
+  const summary = await finishReading(reading, write([{ ...part, name: volume.part }], reading.timeMs, reading.hint));
+  return backupOf(summary, { ...job, clusterId });
+}
+
+async function holdDisks(
+  environment: TransferEnvironment,
+  assignment: VmAssignment,
+  signal: AbortSignal,
+  tracking?: ReadRequest["tracking"],
+): Promise<DiskReading> {
+  const { image } = await provideImage(environment, assignment, signal);
+  await refuseDamagedCopy(environment, assignment);
+  const { vmId } = assignment;
+  return environment.runtime.backups.read({ vmId, image, tracking, volumes: attachedVolumes(assignment) }, signal);
+}
+
+async function finishReading(reading: DiskReading, writing: Promise<BackupSummary>): Promise<BackupSummary> {
+  const summary = await writing.catch(async (error: unknown) => {
+    throw toBlixardError(await reading.explain(error));
+  });
+  // An earlier attempt may have written it. Then it lacks what has changed since.
+  if (summary.timeMs === reading.timeMs) await reading.commit();
+  return summary;
 }
 
 async function restoreVolume(
@@ -303,12 +354,7 @@ export async function* exportDisks(
   const assignment = requireAssignment(environment, vmId);
   const awaited = wanted.length === 0 ? findAwaitedVolume(assignment.spec) : undefined;
   if (awaited !== undefined) throw lacksVolume(assignment.vmName, awaited.name);
-  const { image } = await provideImage(environment, assignment, signal);
-  await refuseDamagedCopy(environment, assignment);
-  await using reading = await environment.runtime.backups.read(
-    { vmId, image, volumes: attachedVolumes(assignment) },
-    signal,
-  );
+  await using reading = await holdDisks(environment, assignment, signal);
   const names = reading.parts.filter(({ kind }) => kind === "disk").map(({ name }) => name);
   const unknown = wanted.find((name) => !names.includes(name));
   if (names.length === 0) throw invalid("vm", `VM ${assignment.vmName} has no disk`, "Export a VM with a disk.");

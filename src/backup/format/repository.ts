@@ -35,6 +35,7 @@ import { isPaddedSize } from "./chunk-padding.ts";
 import { CIPHER, type Codec } from "./codec.ts";
 import {
   CHUNK_BYTES,
+  CHUNK_ID,
   damagedManifest,
   FORMAT_VERSION,
   ID_BYTES,
@@ -247,9 +248,17 @@ export class Repository {
     if ((await this.readManifest(manifest.id)) === undefined) throw this.#notKept(key);
   }
 
-  /** Call it before chunks are written. */
-  async loadDamage(): Promise<void> {
-    for (const { name } of await this.objects.list(DAMAGED)) this.#damaged.add(name);
+  /** Call it before chunks are written. Resolves with the IDs of the chunks that are marked now. */
+  async loadDamage(): Promise<ReadonlySet<string>> {
+    const marked = (await this.objects.list(DAMAGED)).map(({ name }) => name).filter((name) => CHUNK_ID.test(name));
+    for (const id of marked) this.#damaged.add(id);
+    return new Set(marked);
+  }
+
+  /** Removes the mark of a chunk that no backup needs, once a prune has removed the chunk. */
+  async forgetDamage(id: string): Promise<void> {
+    // The target may be read-only.
+    if ((await this.objects.stat(chunkKey(id))) === undefined) await succeeds(this.objects.delete(`${DAMAGED}/${id}`));
   }
 
   /** Every restore needs this file. If it was restored from an archive for a while, it would return there. */
@@ -305,7 +314,7 @@ export class Repository {
     });
     if (object === undefined) {
       await this.check();
-      if (await this.hasUsableChunk(id).catch(() => false)) await this.objects.tryMark(mark);
+      await this.objects.tryMark(mark);
       throw damagedChunk(`${key} is missing`);
     }
     this.receivedBytes += object.length;
@@ -357,7 +366,7 @@ function idsIn(page: Buffer): readonly string[] {
 
 function damagedChunk(problem: string): BlixardError {
   return new BlixardError("BACKUP_DAMAGED", `the backup is damaged: ${problem}`, {
-    hint: "Use another backup. `blixard backup verify` finds all damaged chunks, and the next backup of a VM that still has their data repairs them.",
+    hint: "Use another backup. `blixard backup verify` finds all damaged chunks, and the next backup of a VM or a volume that still has their data repairs them.",
   });
 }
 

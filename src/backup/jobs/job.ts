@@ -18,3 +18,5 @@ export interface Job {
 export const CONCURRENT_CHUNKS = 8;
 /** Requests without much data. */
 export const CONCURRENT_REQUESTS = 32;
+/** Each one may take minutes, so a check gives up after this many. */
+export const MAXIMUM_READ_ERRORS = 100;

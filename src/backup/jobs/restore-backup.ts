@@ -16,11 +16,8 @@ import {
   summaryOf,
   ZEROS,
 } from "../format/manifest.ts";
-import { CONCURRENT_CHUNKS, type Job } from "./job.ts";
+import { CONCURRENT_CHUNKS, type Job, MAXIMUM_READ_ERRORS } from "./job.ts";
 import { openDisk } from "./open-disk.ts";
-
-/** Each one may take minutes, so a check gives up after this many. */
-const MAXIMUM_READ_ERRORS = 100;
 
 export async function listBackups({ repository }: Job): Promise<BackupList> {
   const backups: BackupSummary[] = [];

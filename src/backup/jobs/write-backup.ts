@@ -28,6 +28,7 @@ import { ABANDONED_MS, takeLock, type TargetLock } from "./target-lock.ts";
 
 const MAXIMUM_SETTINGS_BYTES = 4 * 2 ** 20;
 const PRUNE_POLL_MS = 500;
+const MAXIMUM_PASSES = 3;
 
 interface Totals {
   dataBytes: number;
@@ -45,15 +46,8 @@ export async function writeBackup(job: Job, request: WriteRequest): Promise<Back
 
   await using lock = await takeLock(repository.objects, "backup", job);
   await awaitPrunes(job, lock);
-  await repository.loadDamage();
   await repository.keepTargetFileReadable();
-  const earlier = await findEarlier(job, hint);
-  const totals: Totals = { dataBytes: 0, readBytes: 0 };
-  const parts: ManifestPart[] = [];
-  for (const source of request.parts) {
-    const before = earlier?.parts.find(({ name, sizeBytes }) => name === source.name && sizeBytes === source.sizeBytes);
-    parts.push(await writePart(job, source, before, { lock, totals }));
-  }
+  const { parts, totals } = await writeParts(job, request, lock);
 
   const manifest: Manifest = {
     version: FORMAT_VERSION,
@@ -74,6 +68,42 @@ export async function writeBackup(job: Job, request: WriteRequest): Promise<Back
     throw error;
   });
   return summaryOf(manifest);
+}
+
+/** A scrub may mark a chunk after this backup has reused it. Another pass then writes that chunk again. */
+async function writeParts(job: Job, request: WriteRequest, lock: TargetLock) {
+  const { repository, progress } = job;
+  await repository.loadDamage();
+  const earlier = await findEarlier(job, request.hint);
+  for (let pass = 0; pass < MAXIMUM_PASSES; pass++) {
+    const totals: Totals = { dataBytes: 0, readBytes: 0 };
+    const parts: ManifestPart[] = [];
+    progress.doneBytes = 0;
+    for (const source of request.parts) {
+      const before = earlier?.parts.find(
+        ({ name, sizeBytes }) => name === source.name && sizeBytes === source.sizeBytes,
+      );
+      parts.push(await writePart(job, source, before, { lock, totals }));
+    }
+    if (!(await needsAny(job, parts, await repository.loadDamage()))) return { parts, totals };
+  }
+  throw new BlixardError("BACKUP_INTERRUPTED", `chunks in ${repository.objects.name} keep getting damaged`, {
+    hint: "Check the drives of the target.",
+  });
+}
+
+async function needsAny(
+  { repository }: Job,
+  parts: readonly ManifestPart[],
+  ids: ReadonlySet<string>,
+): Promise<boolean> {
+  for (const part of ids.size === 0 ? [] : parts) {
+    for (const [page, pageId] of part.pages.entries()) {
+      const chunkIds = ids.has(pageId) ? undefined : await repository.readPage(part, page).catch(ignoreUnreadable);
+      if (chunkIds?.some((id) => id !== ZEROS && ids.has(id)) ?? true) return true;
+    }
+  }
+  return false;
 }
 
 function checkRequest({ settings, parts }: WriteRequest): void {

@@ -7,10 +7,12 @@ import {
   backupPolicyPaused,
   backupTargetUp,
 } from "#gen/telemetry/metrics.ts";
+import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
 import { isInFuture } from "#base/clock.ts";
 import { backupPolicyKind } from "#kinds/declared/backup/backup-policy.ts";
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { countFutureBackups, kindOfJob, lastResult } from "#kinds/declared/backup/backup-records.ts";
+import { volumeKind } from "#kinds/declared/volume.ts";
 import { intentAttributes } from "#model/telemetry/vm-attributes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Observer } from "#telemetry/port.ts";
@@ -55,9 +57,9 @@ function observePolicies(observer: Observer, view: StoreView, nowMs: number, led
     const { metadata, spec } = policy;
     const attributes = { "blixard.project.name": metadata.project, "blixard.backup.policy": metadata.name };
     observer.observe(backupPolicyPaused, spec.paused ? 1 : 0, attributes);
-    for (const { vm, dueMs } of dueTimesOf(view, policy, nowMs, ledMs)) {
+    for (const { subject, dueMs } of dueTimesOf(view, policy, nowMs, ledMs)) {
       const overdueSeconds = Math.max(0, nowMs - dueMs) / 1000;
-      observer.observe(backupOverdue, overdueSeconds, { ...intentAttributes(vm.intent), ...attributes });
+      observer.observe(backupOverdue, overdueSeconds, { ...intentAttributes(subject), ...attributes });
     }
   }
 }
@@ -69,13 +71,19 @@ function observeResults(observer: Observer, view: StoreView): void {
     const job = lastResult(jobs);
     const kind = job && kindOfJob(job);
     if (job === undefined || kind === undefined || kind === "restore" || kind === "delete") continue;
-    const intent = view.vm(job.vmId)?.intent;
-    if (kind !== "prune" && intent?.project !== job.project) continue;
+    const subject = view.vm(job.vmId)?.intent ?? findSingleVolume(view, job);
+    if (kind !== "prune" && kind !== "scrub" && subject?.project !== job.project) continue;
     observer.observe(backupFailed, job.failure === undefined ? 0 : 1, {
-      ...(intent && intentAttributes(intent)),
+      ...(subject && intentAttributes(subject)),
       "blixard.project.name": job.project,
       "blixard.backup.target": job.target,
       "blixard.backup.job.kind": kind,
     });
   }
+}
+
+/** The result of a volume's own job is out of date once a VM has been backed up with that volume. */
+function findSingleVolume(view: StoreView, { project, vmId: id }: BackupJob) {
+  const isSingle = lastResult(view.backups.jobsWithVolume({ project, id }))?.vmId === id;
+  return isSingle ? view.objectById(volumeKind, id)?.metadata : undefined;
 }

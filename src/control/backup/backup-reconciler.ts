@@ -6,7 +6,8 @@ import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
 import { backupSchedule } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
 import { pause } from "#base/waiting.ts";
-import { backupJobsOf, backupPolicyKind, lastTurnMs } from "#kinds/declared/backup/backup-policy.ts";
+import { backupPolicyKind } from "#kinds/declared/backup/backup-policy.ts";
+import { backupJobsOf, lastTurnMs } from "#kinds/declared/backup/policy-subjects.ts";
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { BACKUP_JOBS } from "#kinds/backup-view.ts";
 import { hasEnded, kindOfJob, newest, nextSequence } from "#kinds/declared/backup/backup-records.ts";
@@ -29,8 +30,9 @@ import {
 import type { BackupCatalog } from "./backup-catalog.ts";
 import { type BackupEnvironment, type JobEnvironment, jobIdOf, newJob } from "./backup-environment.ts";
 import { observeBackups } from "./backup-metrics.ts";
-import { subjectOfVm } from "./plan-backup.ts";
-import { planDueVms, planForgottenJobs, planForgottenTests, planRunningJobs } from "./plan-jobs.ts";
+import { subjectOfVm, subjectOfVolume } from "./plan-backup.ts";
+import { planDueSubjects, planForgottenJobs, planForgottenTests, planRunningJobs } from "./plan-jobs.ts";
+import { planScrubs } from "./plan-scrubs.ts";
 import { ignoreRefusal } from "./restored-volumes.ts";
 import { runJob } from "./run-job.ts";
 import { deleteRestoredVm } from "./run-restore.ts";
@@ -123,7 +125,8 @@ export function createBackupReconciler(options: BackupReconcilerOptions): Reconc
       const nowMs = clock.now();
       const policies = view().objects(backupPolicyKind);
       nextRunAtMs = policies.reduce((least, { spec }) => Math.min(least, nextRunMs(spec, nowMs)), Infinity);
-      const scheduled = outcomeOfBatch("scheduled", await repository.add(term, dueJobs(options, view(), nowMs)));
+      const due = [...dueJobs(options, view(), nowMs), ...planScrubs(view(), nowMs)];
+      const scheduled = outcomeOfBatch("scheduled", await repository.add(term, due));
       return joinOutcomes([scheduled, await tidyUp(environment, pass, now)]);
     },
     lookAgainAfterMs: () => (metrics === undefined ? START_MS : Math.min(nextRunAtMs - clock.now(), PERIOD_MS)),
@@ -141,12 +144,11 @@ function dueJobs({ telemetry }: BackupEnvironment, view: StoreView, nowMs: numbe
     const { id: policyId, project, name } = policy.metadata;
     const { target } = policy.spec;
     const targetId = view.object(backupTargetKind, project, target)?.metadata.id ?? "";
-    const { runMs, vms } = planDueVms(view, policy, nowMs);
+    const { runMs, subjects } = planDueSubjects(view, policy, nowMs);
     const sequence = nextSequence(view.backups, project, nowMs);
-    return vms.map((vm) => {
-      const { intent } = vm;
-      const attributes = { ...intentAttributes(intent), "blixard.backup.policy": name };
-      if (lastTurnMs(view, policy, vm, nowMs) === -Infinity) {
+    return subjects.map((subject) => {
+      const attributes = { ...intentAttributes(subject), "blixard.backup.policy": name };
+      if (lastTurnMs(view, policy, subject, nowMs) === -Infinity) {
         const message =
           "the last run of a backup policy is dated in the future, so a clock is or was wrong; backing up now";
         telemetry.logger.warn(message, attributes);
@@ -156,10 +158,11 @@ function dueJobs({ telemetry }: BackupEnvironment, view: StoreView, nowMs: numbe
       const { traceId, spanId, sampled } = span.context;
       const created = { time: timeToMessage(nowMs), caller: `policy ${name}`, trace: { traceId, spanId, sampled } };
       // A clock that was ahead has already used the time of this run.
-      const previousId = newest(backupJobsOf(view, policy, vm))?.id ?? "";
-      const id = jobIdOf(project, `${policyId} ${intent.id} ${runMs} ${previousId}`);
+      const previousId = newest(backupJobsOf(view, policy, subject))?.id ?? "";
+      const id = jobIdOf(project, `${policyId} ${subject.id} ${runMs} ${previousId}`);
       const cause = { policy: name, policyId, created, sequence };
-      return newJob({ id, project, kind: "backup", target, targetId, ...subjectOfVm(intent), ...cause });
+      const content = subject.kind === "vm" ? subjectOfVm(subject.vm.intent) : subjectOfVolume(subject.volume);
+      return newJob({ id, project, kind: "backup", target, targetId, ...content, ...cause });
     });
   });
 }

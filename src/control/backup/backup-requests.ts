@@ -34,11 +34,12 @@ import { subjectOfVm, subjectOfVolume } from "./plan-backup.ts";
 import { planFill } from "./plan-fill.ts";
 import { planRequestedRestore, type RestoreOptions } from "./plan-requested-restore.ts";
 import { hasNoVm, readSettings, testOf } from "./plan-restore.ts";
+import { type Consent, requireConsent } from "./plan-secrets.ts";
 import { failureOf } from "./run-job.ts";
 
 type InProject = Request & { readonly project: string; readonly signal: AbortSignal };
 type WithBackup = InProject & { readonly backup?: BackupReference | undefined };
-type FillRequest = InProject & Pick<FillVolumesRequest, "volumes" | "sourceProject" | "keptSecrets" | "preview">;
+type FillRequest = InProject & Pick<FillVolumesRequest, "volumes" | "sourceProject" | "keptSecrets"> & Consent;
 
 /** Every method throws BlixardError INVALID_ARGUMENT, OBJECT_NOT_FOUND, BACKUP_*, OPERATION_ID_REUSED, STORE_*. */
 export interface BackupRequests {
@@ -158,7 +159,9 @@ async function restore(
   }
   async function complete(job: BackupJob): Promise<BackupJob> {
     const settings = readSettings(await finder.read({ ...job, project: source.project }, job.backupId, signal));
-    return { ...job, restore: planRequestedRestore(options.cache.snapshot(), job, settings, request) };
+    const planned = { ...job, restore: planRequestedRestore(options.cache.snapshot(), job, settings, request) };
+    requireConsent(job, [planned], request);
+    return planned;
   }
   if (request.preview) return complete(newJob({ ...(await plan()), project, kind: "restore" }));
   const renamed = Object.entries(volumeNames).map(String).toSorted();

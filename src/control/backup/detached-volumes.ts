@@ -1,8 +1,7 @@
 /**
  * Finds the data of a detached volume. No other file in this folder knows how the store records its place. Pure.
  *
- * In a backup, such a volume takes the place of a VM, so both share one list, one format and one kind of job. Policies
- * leave these volumes out, because they do not change.
+ * In a backup, such a volume takes the place of a VM, so both share one list, one format and one kind of job.
  */
 import { BlixardError } from "#base/errors.ts";
 import { completeFilesOf, dataOf, volumeKind, type VolumeObject, withData } from "#kinds/declared/volume.ts";

@@ -3,12 +3,14 @@ import { create } from "@bufbuild/protobuf";
 import type { FillUser } from "#gen/api/blixard/v1/backup_pb.ts";
 import { GroupSpecSchema } from "#gen/api/blixard/v1/group_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { isLeaving, isWanted, volumesOf } from "#disks/rules/vm-volumes.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
 import { assignedOf, targetOf } from "#kinds/declared/group/versions.ts";
 import { secretKind, versionOf } from "#kinds/declared/secret/secret.ts";
 import { userOf, volumeKind } from "#kinds/declared/volume.ts";
 import { titleOfObject } from "#kinds/object-errors.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
+import { wantedSettings } from "#model/vm/vm-intent.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { judgeObjects } from "../apply/run/judge-objects.ts";
@@ -41,7 +43,8 @@ export async function stopUser(run: JobRun, user: FillUser): Promise<void> {
   } else await vms.changeVm("stop", request("stop"), term.signal).catch(unless("VM_NOT_FOUND"));
   await awaitStop(run, user, (view) => vmsOf(view, user).find((vm) => !hasStopped(view, vm))?.status);
   const removedVolumes = user.mounts.map((text) => splitVolume(text).name);
-  const detach = { ...request("detach"), spec: {}, removedLabels: [], removedVolumes };
+  const programs = programsWith(run, user, (text) => !removedVolumes.includes(splitVolume(text).name));
+  const detach = { ...request("detach"), spec: programs, removedLabels: [], removedVolumes };
   if (user.kind !== groupKind.name && removedVolumes.length > 0)
     await vms.updateVm(detach, term.signal).catch(unless("VM_NOT_FOUND"));
   await awaitStop(run, user, (view) => {
@@ -49,6 +52,16 @@ export async function stopUser(run: JobRun, user: FillUser): Promise<void> {
     const attached = volumes.find((volume) => userOf(view, volume) !== undefined);
     return attached && { state: "detaching", message: `volume ${attached.metadata.name} is still attached` };
   });
+}
+
+/** A program can mount only what its VM has, so the programs that share a volume give it up and get it back with the VM. */
+function programsWith({ cache }: JobRun, user: FillUser, isMounted: (text: string) => boolean) {
+  const intent = cache.snapshot().vm(user.id)?.intent;
+  const programs = (intent === undefined ? [] : wantedSettings(intent).spec.programs).flatMap((program) => {
+    const mounts = user.programs.find(({ name }) => name === program.name)?.mounts;
+    return mounts === undefined ? [] : { ...program, volumes: mounts.filter(isMounted) };
+  });
+  return programs.length === 0 ? {} : { programs };
 }
 
 function vmsOf(view: StoreView, { kind, id }: FillUser): readonly Vm[] {
@@ -96,9 +109,22 @@ export async function startUser(run: JobRun, user: FillUser): Promise<string | u
 
 async function startVm(run: JobRun, user: FillUser): Promise<void> {
   const { vms, term } = run;
-  const attach = { ...requestOf(run, user, "attach"), spec: { volumes: user.mounts }, removedLabels: [] };
+  // A fill that ends early may have begun a detach, and the volume cannot return before that is complete.
+  await poll(
+    run,
+    term.signal,
+    PATIENCE_MS,
+    (view) => vmsOf(view, user).some(isReleasing),
+    (isBusy) => !isBusy,
+  );
+  const spec = { volumes: user.mounts, ...programsWith(run, user, () => true) };
+  const attach = { ...requestOf(run, user, "attach"), spec, removedLabels: [] };
   if (user.mounts.length > 0) await vms.updateVm(attach, term.signal);
   if (!user.wasStopped) await vms.changeVm("start", requestOf(run, user, "start"), term.signal);
+}
+
+function isReleasing(vm: Vm): boolean {
+  return volumesOf(vm).some((disk) => isLeaving(disk) || !isWanted(vm.intent, disk));
 }
 
 async function startGroup(run: JobRun, user: FillUser): Promise<void> {

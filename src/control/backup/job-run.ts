@@ -123,6 +123,8 @@ interface TransferPlace {
   readonly fields: Exclude<MessageInitShape<typeof TransferSchema>, Transfer>;
   /** Returns whether the data has left this place. It may throw to give up. */
   hasLeft(view: StoreView): boolean;
+  /** Returns whether any failure may only mean that the data was about to leave. It may throw to give up. */
+  isOutdated?(view: StoreView): boolean;
 }
 
 /** @param prepare returns what the node needs, or undefined while the VM is not ready. It may throw to give up */
@@ -184,9 +186,10 @@ export async function transfer(run: JobRun, plan: TransferPlan): Promise<Backup 
       const { code, message } = toBlixardError(error);
       // A transfer can outlast its temporary credentials. It continues if they were replaced meanwhile.
       const isOutdated = code === "BACKUP_TARGET_REFUSED" && targetOf(run).metadata.generation !== generation;
+      const hasMoved = !code.startsWith("BACKUP_") && place.isOutdated?.(run.cache.snapshot()) === true;
       // A user sees this failure at once. A policy would not try again before its next run.
       const mayPass =
-        PASSING.has(code) || isOutdated || (code === "BACKUP_TARGET_UNAVAILABLE" && run.job.policy !== "");
+        PASSING.has(code) || isOutdated || hasMoved || (code === "BACKUP_TARGET_UNAVAILABLE" && run.job.policy !== "");
       if (!mayPass || run.job.attempts >= MAXIMUM_ATTEMPTS || clock.monotonicMs() > heardMs + PATIENCE_MS) throw error;
       await report(run, { message: `tries again: ${message}` });
       // A node that restarts is back soon, however often it was asked.

@@ -4,13 +4,16 @@ import { create } from "@bufbuild/protobuf";
 import { type BackupSettings, BackupSettingsSchema } from "#gen/api/blixard/node/v1/backup_pb.ts";
 import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import { statusOfVolume, userOf, type VolumeObject } from "#kinds/declared/volume.ts";
+import { backsUpVolume } from "#kinds/declared/backup/backup-records.ts";
+import { dataOf, isInVm, statusOfVolume, userOf, type VolumeObject } from "#kinds/declared/volume.ts";
+import { hasFeature } from "#model/cluster/rolling-upgrade.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import {
   areVolumesSettled,
   effectiveSpecOf,
   findAwaitedVolume,
   isOwn,
+  isSettled,
   wantedVolumesOf,
 } from "#disks/rules/vm-volumes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -20,6 +23,7 @@ import { planVmTransfer, type TransferPlan } from "./job-run.ts";
 import { secretsForBackup } from "./plan-secrets.ts";
 
 const SERIES_LENGTH = 16;
+const BUSY_STATES: readonly string[] = ["pending", "scheduled", "preparing", "stopping"];
 
 /** Returns the fields of a job that backs up this VM. A volume that is being detached no longer counts. */
 export function subjectOfVm(intent: VmIntent) {
@@ -31,13 +35,13 @@ export function subjectOfVm(intent: VmIntent) {
   return { vm: name, vmId: id, disks, series };
 }
 
-/** A detached volume takes the place of the VM, and is its only disk. */
+/** The volume takes the place of the VM, and is its only disk. */
 export function subjectOfVolume({ metadata: { id, name } }: VolumeObject) {
   return { vm: name, vmId: id, disks: [{ name, volumeId: id }] };
 }
 
 export function planBackup(job: BackupJob): TransferPlan {
-  if (job.disks[0]?.volumeId === job.vmId) return planVolumeBackup(job);
+  if (backsUpVolume(job)) return planVolumeBackup(job);
   return planVmTransfer(job.vmId, job.vm, (vm, view) => {
     requireRequestedDisks(job, vm.intent);
     if (!isReadyForBackup(vm)) return undefined;
@@ -46,30 +50,49 @@ export function planBackup(job: BackupJob): TransferPlan {
   });
 }
 
+/** The job follows the volume, which may be attached or detached at any time. */
 function planVolumeBackup(job: BackupJob): TransferPlan {
   const { project, vm: name, vmId: id } = job;
+  const volumeIn = (view: StoreView): VolumeObject => requireVolume(view, project, id);
   return {
     subject: `volume ${name}`,
     findPlace(view) {
-      const volume = requireVolume(view, project, id);
-      if (userOf(view, volume) !== undefined) {
-        throw new BlixardError("OBJECT_IN_USE", `volume ${name} was attached before it was backed up`, {
-          hint: "Back up its VM.",
-        });
+      const volume = volumeIn(view);
+      const settings = { volumes: [{ ...describeVolume(volume), name }], secrets: secretsForBackup(view, job) };
+      const inVm = findReadableVm(view, volume);
+      if (inVm !== undefined) {
+        return {
+          nodeId: inVm.nodeId,
+          fields: { vmId: inVm.vmId, volume: { id, part: name }, settings },
+          hasLeft: (later) =>
+            dataOf(volumeIn(later)).vmId !== inVm.vmId || later.vm(inVm.vmId)?.placement?.epoch !== inVm.epoch,
+        };
       }
       const file = filesOf(volume).find(({ nodeId }) => view.node(nodeId)?.alive === true);
-      if (file === undefined) return undefined;
+      if (file === undefined || isInVm(userOf(view, volume))) return undefined;
+      const isGone = (later: StoreView): boolean =>
+        !filesOf(volumeIn(later)).some((each) => each.nodeId === file.nodeId && each.id === file.id);
       return {
         nodeId: file.nodeId,
-        fields: {
-          volume: { id, diskSetId: file.id, part: name },
-          settings: { volumes: [{ ...describeVolume(volume), name }], secrets: secretsForBackup(view, job) },
-        },
-        hasLeft: (later) => !filesOf(requireVolume(later, project, id)).some(({ nodeId }) => nodeId === file.nodeId),
+        fields: { volume: { id, diskSetId: file.id, part: name }, settings },
+        // The node reads a copy of the file, so a job that takes the volume every minute does not starve the backup.
+        hasLeft: (later) => isGone(later) && later.node(file.nodeId)?.alive !== true,
+        isOutdated: (later) => isGone(later) || userOf(later, volumeIn(later)) !== undefined,
       };
     },
-    statusOf: (view) => statusOfVolume(view, requireVolume(view, project, id)),
+    statusOf: (view) => statusOfVolume(view, volumeIn(view)),
   };
+}
+
+/** Returns the place of the VM that has the volume, if its node can read it now. */
+function findReadableVm(view: StoreView, volume: VolumeObject) {
+  const user = userOf(view, volume);
+  if (!isInVm(user) || !isSettled(user.vm, user.disk)) return undefined;
+  const { intent, placement, status } = user.vm;
+  const node = view.node(placement.nodeId ?? "");
+  const isBusy = [...BUSY_STATES, "starting", "migrating"].includes(status.state);
+  if (isBusy || node?.alive !== true || !hasFeature(node, "singleVolumeBackups")) return undefined;
+  return { vmId: intent.id, nodeId: node.id, epoch: placement.epoch };
 }
 
 /** @throws BlixardError VM_STATE_CONFLICT */
@@ -80,7 +103,7 @@ function requireRequestedDisks(job: BackupJob, intent: VmIntent): void {
   );
   if (missing === undefined) return;
   throw new BlixardError("VM_STATE_CONFLICT", `${missing.name} has left VM ${job.vm} since the backup was requested`, {
-    hint: "Back up the VM again. A detached volume needs a backup of its own.",
+    hint: "Back up the VM again, and the detached volume by itself.",
   });
 }
 
@@ -106,8 +129,7 @@ function isReadyForBackup(vm: Vm): boolean {
       hint: `Continue it: \`blixard vm resume ${intent.name}\`.`,
     });
   }
-  const isBusy = ["pending", "scheduled", "preparing", "stopping"].includes(status.state);
-  return !isBusy && areVolumesSettled(vm);
+  return !BUSY_STATES.includes(status.state) && areVolumesSettled(vm);
 }
 
 /** A backup has the settings with which its guest runs, not the pending ones. The node adds the image. */

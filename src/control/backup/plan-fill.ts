@@ -19,13 +19,14 @@ import { allRights, hasRight } from "#model/access/principal.ts";
 import { invalid } from "#model/names.ts";
 import { projectOption } from "#model/project.ts";
 import { parseDiskName, splitVolume } from "#model/vm/vm-disk.ts";
-import { isBeingDeleted } from "#model/vm/vm-intent.ts";
+import { isBeingDeleted, wantedSettings } from "#model/vm/vm-intent.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Request } from "../request.ts";
 import { type BackupEnvironment, newJob } from "./backup-environment.ts";
 import type { BackupFinder } from "./backup-finder.ts";
 import { planRequestedRestore } from "./plan-requested-restore.ts";
 import { readSettings } from "./plan-restore.ts";
+import { type Consent, requireConsent } from "./plan-secrets.ts";
 
 /** The job's record has them all, and is written at each step. */
 export const fillLimits = { volumes: 256, users: 500 } as const;
@@ -42,7 +43,11 @@ export interface FillPlanning extends Pick<BackupEnvironment, "cache">, Pick<Bac
 export async function planFill(
   planning: FillPlanning,
   id: string,
-  { volumes: wanted, principal }: Pick<FillVolumesRequest, "volumes"> & Pick<Request, "principal">,
+  {
+    volumes: wanted,
+    principal,
+    ...consent
+  }: Pick<FillVolumesRequest, "volumes"> & Pick<Request, "principal"> & Consent,
 ): Promise<Pick<BackupJob, "vm" | "target" | "targetId" | "sourceProject"> & { readonly fill: BackupFill }> {
   const { cache, project, sourceProject } = planning;
   const names = wanted.map(({ volume }) => parseDiskName(volume, "volumes"));
@@ -53,6 +58,7 @@ export async function planFill(
   await forEachConcurrently(wanted.entries(), CONCURRENT_PREVIEWS, async ([index, each]) => {
     restores[index] = await planRestoreOfFill(planning, id, each, { preview: true });
   });
+  requireConsent(planning, restores, consent);
   const replacedSecrets = [...new Set(restores.flatMap(({ restore }) => restore?.replacedSecrets ?? []))];
   const fill = create(BackupFillSchema, {
     volumes: restores.map(({ backupId, target }, index) => ({ name: names[index] ?? "", backupId, target })),
@@ -105,8 +111,11 @@ function findUsers(view: StoreView, project: string, volumes: readonly string[],
     const mounts = mountsOf(intent.spec.volumes);
     if (owner?.kind === "job" && mounts.length > 0) throw jobUsesVolume(owner.name, mounts);
     const wasStopped = intent.desiredState === "stopped";
+    const programs = wantedSettings(intent)
+      .spec.programs.filter((program) => mountsOf(program.volumes).length > 0)
+      .map((program) => ({ name: program.name, mounts: [...program.volumes] }));
     if (owner === undefined && (mounts.length > 0 || (!wasStopped && usesSecret(intent.secretVersions))))
-      users.push(create(FillUserSchema, { kind: "vm", id, name, mounts, wasStopped }));
+      users.push(create(FillUserSchema, { kind: "vm", id, name, mounts, programs, wasStopped }));
   }
   for (const group of view.objects(groupKind, { project })) {
     const { count: memberCount, versions } = assignedOf(group);

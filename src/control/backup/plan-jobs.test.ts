@@ -49,6 +49,7 @@ test("a project whose jobs never end leaves half of the slots to the others", ()
     ["restore", jobLimits.restores, onOneNode],
     ["test", jobLimits.tests, onOneNode],
     ["verify", jobLimits.upkeep, onOneNode],
+    ["scrub", jobLimits.scrubs, onOneNode],
     ["prune", jobLimits.upkeep, onOneNode],
     ["delete", jobLimits.upkeep, onOneNode],
   ] as const) {

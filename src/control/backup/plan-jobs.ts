@@ -1,7 +1,7 @@
 /**
  * Decides which backups are due, which jobs may run, and what can be forgotten or deleted. Pure.
  *
- * No schedule is stored: a VM is due if the policy's last run is later than the VM's last job. So missed runs become
+ * No schedule is stored: a VM or a volume is due if the policy's last run is later than its last job. So missed runs become
  * one, and a new leader needs no handover. A prune waits for a pause, because pruning beside backups would need a
  * second phase in the locks, where a mistake loses data.
  */
@@ -12,22 +12,21 @@ import { type Backup, type BackupJob, BackupJobState } from "#gen/api/blixard/v1
 import type { BackupPolicy } from "#gen/api/blixard/v1/backup_policy_pb.ts";
 import type { BackupTarget } from "#gen/api/blixard/v1/backup_target_pb.ts";
 import type { TrashItem } from "#gen/api/blixard/v1/trash_pb.ts";
-import {
-  backupJobsOf,
-  backupPolicyKind,
-  backupsOfPolicy,
-  lastTurnMs,
-  retentionOf,
-  selectedVms,
-} from "#kinds/declared/backup/backup-policy.ts";
+import { backupPolicyKind, backupsOfPolicy, retentionOf } from "#kinds/declared/backup/backup-policy.ts";
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
-import { type BackupJobKind, hasEnded, kindOfJob, oldestFirst } from "#kinds/declared/backup/backup-records.ts";
+import {
+  type BackupJobKind,
+  hasEnded,
+  isDamaged,
+  kindOfJob,
+  oldestFirst,
+} from "#kinds/declared/backup/backup-records.ts";
+import { backupJobsOf, lastTurnMs, type PolicySubject, subjectsOf } from "#kinds/declared/backup/policy-subjects.ts";
 import type { KindView, ObjectOf } from "#kinds/kind.ts";
-import { volumeKind } from "#kinds/declared/volume.ts";
+import { dataOf, volumeKind } from "#kinds/declared/volume.ts";
 import { planExpiry, type RetainedBackup } from "#model/backup/plan-retention.ts";
 import { leastAgeMs, type Present } from "#model/measured-time.ts";
 import { lastRunMs } from "#model/schedule.ts";
-import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { listOrphans } from "#store/cache/trash-content.ts";
 import { isTestVmId, TEST_VM_STEP, vmIdOf } from "#store/repositories/vm-repository.ts";
@@ -35,12 +34,21 @@ import { timeFromMessage } from "#wire/common-codec.ts";
 import { stepIdOf } from "./backup-environment.ts";
 import { filesOf } from "./detached-volumes.ts";
 
-/** The policy's VMs that have had no turn since its last run. One that is still being backed up gets no second job. */
-export function planDueVms(view: KindView, policy: ObjectOf<BackupPolicy>, nowMs: number) {
+/** The policy's subjects that have had no turn since its last run. One that is still being backed up gets no second job. */
+export function planDueSubjects(view: KindView, policy: ObjectOf<BackupPolicy>, nowMs: number) {
   const runMs = lastRunMs(policy.spec, nowMs);
-  const isBusy = (vm: Vm): boolean => !backupJobsOf(view, policy, vm).every(hasEnded);
-  const vms = selectedVms(view, policy).filter((vm) => lastTurnMs(view, policy, vm, nowMs) < runMs && !isBusy(vm));
-  return { runMs, vms: policy.spec.paused ? [] : vms.toArray() };
+  const { project } = policy.metadata;
+  // A backup would lack the volumes that a fill has detached, or keep the fill from replacing them.
+  const fill = view.backups.activeJobs.values().find((job) => job.project === project && job.fill)?.fill;
+  const isInFill = ({ kind, id, name }: PolicySubject): boolean | undefined =>
+    kind === "vm"
+      ? fill?.users.some((user) => user.mounts.length > 0 && [id, view.vm(id)?.intent.owner?.id].includes(user.id))
+      : fill?.volumes.some((volume) => volume.name === name);
+  const isDue = (subject: PolicySubject): boolean =>
+    lastTurnMs(view, policy, subject, nowMs) < runMs &&
+    backupJobsOf(view, policy, subject).every(hasEnded) &&
+    !isInFill(subject);
+  return { runMs, subjects: policy.spec.paused ? [] : subjectsOf(view, policy).filter(isDue) };
 }
 
 /** Each project gets a share of these limits (`base/shares.ts`), because a slow target can hold a job for hours. */
@@ -52,6 +60,8 @@ export const jobLimits = {
   tests: 4,
   /** The leader does these itself. */
   upkeep: 4,
+  /** Each may read for hours, and must not hold up the prunes. */
+  scrubs: 4,
 } as const;
 
 /**
@@ -68,7 +78,7 @@ function planTurnsOfTargets(active: readonly BackupJob[], hasBegun: (job: Backup
     isInFuture(timeFromMessage(created?.time), nowMs)
       ? Infinity
       : Math.floor((nowMs - timeFromMessage(created?.time)) / PRUNE_PATIENCE_MS);
-  const busy = targetsOf(({ kind }) => kind !== "prune");
+  const busy = targetsOf(({ kind }) => kind !== "prune" && kind !== "scrub");
   const written = targetsOf((job) => job.kind === "backup" && hasBegun(job));
   const drained = targetsOf((job) => job.kind === "prune" && job.policy !== "" && periodsOf(job) === 1);
   return (job: BackupJob): boolean => {
@@ -108,10 +118,11 @@ function needsOf(view: KindView, kind: BackupJobKind, job: BackupJob): Readonly<
   switch (kind) {
     case "backup": {
       const volume = view.objectById(volumeKind, job.vmId);
-      const nodeId = volume === undefined ? view.vm(job.vmId)?.placement?.nodeId : filesOf(volume)[0]?.nodeId;
+      const vmId = (volume && dataOf(volume).vmId) || job.vmId;
+      const nodeId = view.vm(vmId)?.placement?.nodeId ?? (volume && filesOf(volume)[0]?.nodeId);
       // A job whose VM has no node yet must not hold up others.
       const onNode = nodeId !== undefined && { [`node ${nodeId}`]: jobLimits.backupsOnNode };
-      return { backups: jobLimits.backups, ...onNode, [`vm ${job.vmId}`]: 1 };
+      return { backups: jobLimits.backups, ...onNode, [`vm ${vmId}`]: 1 };
     }
     case "restore":
       return { restores: jobLimits.restores };
@@ -120,6 +131,8 @@ function needsOf(view: KindView, kind: BackupJobKind, job: BackupJob): Readonly<
       return {};
     case "test":
       return { tests: jobLimits.tests };
+    case "scrub":
+      return { scrubs: jobLimits.scrubs };
     case "verify":
       return { upkeep: jobLimits.upkeep };
     case "delete":
@@ -130,22 +143,23 @@ function needsOf(view: KindView, kind: BackupJobKind, job: BackupJob): Readonly<
 
 const HISTORY = { jobs: 3, minimumMs: 600_000, maximumMs: 30 * 24 * 3_600_000 };
 
-/** IDs of jobs that nobody needs. The last one of each sort stays with its VM: it has the result, and a policy's turn. */
+/**
+ * IDs of jobs that nobody needs. The last one of each sort stays with its VM or volume: it has the result, and a policy's
+ * turn. The last scrub says which share comes next.
+ */
 export function planForgottenJobs(view: KindView, present: Present): readonly string[] {
   const ended = view.backups.jobs.values().filter(hasEnded);
   const sorts = Map.groupBy(ended, ({ project, targetId, vmId, kind, policy }) =>
-    [project, targetId, vmId, kind, policy].join(),
+    [project, targetId, vmId, kind, kind === "scrub" ? "" : policy].join(),
   );
   return [...sorts.values()].flatMap((jobs) =>
     jobs
       .toSorted((a, b) => oldestFirst(b, a))
-      .filter(({ targetId, vmId, endTime }, index) => {
+      .filter(({ kind, targetId, vmId, endTime }, index) => {
         if (view.objectById(backupTargetKind, targetId) === undefined) return true;
         if (index >= HISTORY.jobs) return !isWithinLast(HISTORY.minimumMs, timeFromMessage(endTime), present.nowMs);
-        return (
-          leastAgeMs(timeFromMessage(endTime), present) > HISTORY.maximumMs &&
-          (index > 0 || view.vm(vmId) === undefined)
-        );
+        const hasSubject = kind === "scrub" || (view.vm(vmId) ?? view.objectById(volumeKind, vmId)) !== undefined;
+        return leastAgeMs(timeFromMessage(endTime), present) > HISTORY.maximumMs && (index > 0 || !hasSubject);
       })
       .map(({ id }) => id),
   );
@@ -186,14 +200,20 @@ export function planExpiredBackups(
     const seriesOfVms = new Map(
       settled.filter(({ series }) => series !== "").map(({ vmId, series }) => [vmId, series]),
     );
-    return [...Map.groupBy(settled, ({ vmId }) => seriesOfVms.get(vmId) ?? vmId).values()].flatMap((backups) =>
-      planExpiry(
-        backups.map((backup) => ({ ...retained(backup), volumes: existingVolumes(view, backup) })),
-        retentionOf(policy.spec),
-        present,
-        policy.spec.timeZone,
-      ),
-    );
+    return [...Map.groupBy(settled, ({ vmId }) => seriesOfVms.get(vmId) ?? vmId).values()].flatMap((backups) => {
+      const expiryOf = (all: readonly Backup[]): readonly string[] =>
+        planExpiry(
+          all.map((backup) => ({ ...retained(backup), volumes: existingVolumes(view, backup) })),
+          retentionOf(policy.spec),
+          present,
+          policy.spec.timeZone,
+        );
+      // One bad chunk can damage years of backups, and the next backup may heal them all. So none expires earlier for that.
+      const damaged = new Set(backups.filter(isDamaged).map(({ id }) => id));
+      const healed = backups.map((backup) => (isDamaged(backup) ? { ...backup, dataCheck: undefined } : backup));
+      const expiredIfHealed = new Set(damaged.size === 0 ? [] : expiryOf(healed));
+      return expiryOf(backups).filter((id) => !damaged.has(id) || expiredIfHealed.has(id));
+    });
   });
 }
 

@@ -13,7 +13,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import type { Request } from "../request.ts";
 import { describeChanges, type NameChoices, planNames } from "./plan-names.ts";
 import { checkRestore, requireVmSettings, type Settings } from "./plan-restore.ts";
-import { planSecrets, type SecretChoices } from "./plan-secrets.ts";
+import { type Consent, planSecrets, type SecretChoices } from "./plan-secrets.ts";
 import { describeGrants } from "./restore-grants.ts";
 
 export type RestoreOptions = Pick<
@@ -22,7 +22,8 @@ export type RestoreOptions = Pick<
 > &
   Pick<Request, "principal"> &
   NameChoices &
-  SecretChoices;
+  SecretChoices &
+  Consent;
 
 /** @throws BlixardError as `checkRestore` and `planNames` */
 export function planRequestedRestore(

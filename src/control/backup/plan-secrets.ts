@@ -9,6 +9,7 @@
 import { create } from "@bufbuild/protobuf";
 import { type BackupSecret, BackupSecretSchema, type BackupSettings } from "#gen/api/blixard/node/v1/backup_pb.ts";
 import type { BackupJob, BackupRestore, RestoreBackupRequest } from "#gen/api/blixard/v1/backup_pb.ts";
+import { invalid } from "#model/names.ts";
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { chooseName } from "#kinds/free-name.ts";
 import { readSecretForVm, secretKind, type StoredSecret } from "#kinds/declared/secret/secret.ts";
@@ -18,6 +19,7 @@ import { NO_SECRETS, secretNamesOf } from "#model/secret/vm-secrets.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 
 export type SecretChoices = Pick<RestoreBackupRequest, "replaceSecrets" | "keptSecrets">;
+export type Consent = Pick<RestoreBackupRequest, "copySecrets" | "preview">;
 type Job = Pick<BackupJob, "id" | "kind" | "project" | "targetId" | "vmId">;
 
 /** A target without a key gets no secret. Everybody who can write to it could also choose the values that it returns. */
@@ -25,16 +27,17 @@ function isEncrypted(view: StoreView, { targetId }: Job): boolean {
   return view.objectById(backupTargetKind, targetId)?.spec.noEncryption === false;
 }
 
-/** Returns the values with which the job's VM runs, or those of the last VM of its volume. A lost value is empty. */
+/** Returns the values with which the job's VM runs, or those of its volume's present or last VM. A lost value is empty. */
 function findSecrets(view: StoreView, { project, vmId }: Job): ReadonlyMap<string, Uint8Array> {
   const volume = view.objectById(volumeKind, vmId);
-  if (volume !== undefined) {
+  const holderId = volume === undefined ? vmId : dataOf(volume).vmId;
+  if (volume !== undefined && holderId === "") {
     const secrets = dataOf(volume).secretIds.flatMap((id) => view.objectById(secretKind, id) ?? []);
     return new Map(
       secrets.map(({ metadata, spec, assigned }) => [(assigned?.deletion ?? metadata).name, bytesOf(spec)]),
     );
   }
-  const versions = Object.entries(view.vm(vmId)?.intent.secretVersions ?? {});
+  const versions = Object.entries(view.vm(holderId)?.intent.secretVersions ?? {});
   return new Map(
     versions.map(([name, version]) => [name, readSecretForVm(view, project, name, version) ?? new Uint8Array()]),
   );
@@ -96,6 +99,18 @@ export function planSecrets(
     keptSecrets.includes(secret.name) ? [] : [[secret.name, findName(secret, index)] as const],
   );
   return { secrets: Object.fromEntries(names), replacedSecrets, keptSecrets };
+}
+
+/** Every operator of the other project could read the values afterwards. @throws BlixardError INVALID_ARGUMENT */
+export function requireConsent(
+  { project, sourceProject }: Pick<BackupJob, "project" | "sourceProject">,
+  restores: readonly BackupJob[],
+  { copySecrets, preview }: Consent,
+): void {
+  const names = new Set(restores.flatMap(({ restore }) => Object.keys(restore?.secrets ?? {})));
+  if (sourceProject === "" || names.size === 0 || copySecrets || preview) return;
+  const problem = `this would copy secrets of project ${sourceProject} to project ${project}: ${[...names].toSorted().join(", ")}`;
+  throw invalid("copySecrets", problem, "To allow that, add --yes, or leave each one out with --keep-secret.");
 }
 
 function temporaryName({ id }: Job, stem: string, index: number): string {

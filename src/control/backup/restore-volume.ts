@@ -1,12 +1,12 @@
 /** Restores one volume without a VM: the volume is created empty, a node writes a file, and the volume gets that file. */
 import { BlixardError } from "#base/errors.ts";
-import { userOf } from "#kinds/declared/volume.ts";
+import { dataOf, userOf, withData } from "#kinds/declared/volume.ts";
 import { isGone } from "#model/cluster/node.ts";
 import { newDiskSetId } from "#disks/rules/disk-set.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { timeFromMessage } from "#wire/common-codec.ts";
 import { placementSnapshot } from "../scheduler/placement-snapshot.ts";
-import { hasData, requireVolume, withFile } from "./detached-volumes.ts";
+import { findVolume, hasData, requireVolume, withFile } from "./detached-volumes.ts";
 import { type JobRun, report, transfer } from "./job-run.ts";
 import type { RestoreJob } from "./plan-restore.ts";
 import { changeVolume, createdVolumes } from "./restored-volumes.ts";
@@ -49,7 +49,10 @@ async function recordFile(
   await changeVolume(run, volumeId, state === "current" ? "fill" : "prepare", (view, volume) => {
     if (hasData(volume) || userOf(view, volume) !== undefined)
       throw new BlixardError("OBJECT_IN_USE", `a VM has taken volume ${volume.metadata.name} before it had its data`);
-    return withFile(volume, { nodeId, id: diskSetIdOf(run), timeMs: run.clock.now() }, state);
+    // The policies that stood for the replaced volume stand for this one.
+    const replaced = findVolume(view, run.job.project, run.job.restore?.replaced[0]?.id ?? "");
+    const heir = replaced === undefined ? volume : withData(volume, { lastVmLabels: dataOf(replaced).lastVmLabels });
+    return withFile(heir, { nodeId, id: diskSetIdOf(run), timeMs: run.clock.now() }, state);
   });
 }
 

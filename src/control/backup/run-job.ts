@@ -21,7 +21,13 @@ import { BlixardError, causeChain, type ErrorCode, toBlixardError } from "#base/
 import { approximateSize } from "#base/quantity.ts";
 import { succeeds } from "#base/waiting.ts";
 import { backupPolicyKind } from "#kinds/declared/backup/backup-policy.ts";
-import { type BackupJobKind, hasEnded, listedDisks, nextSequence } from "#kinds/declared/backup/backup-records.ts";
+import {
+  backsUpVolume,
+  type BackupJobKind,
+  hasEnded,
+  listedDisks,
+  nextSequence,
+} from "#kinds/declared/backup/backup-records.ts";
 import { isUnreadableBackup } from "#model/backup/archive.ts";
 import type { JobChange } from "#store/repositories/backup-repository.ts";
 import { timeFromMessage, timeToMessage, traceContextFromMessage } from "#wire/common-codec.ts";
@@ -34,6 +40,7 @@ import { describeOmittedSecrets } from "./plan-secrets.ts";
 import { bringBackReplaced, mayHaveNewData } from "./restored-volumes.ts";
 import { abandonFill, fillVolumes } from "./run-fill.ts";
 import { mayBeComplete, removeRestored, restoreBackup, testBackup, waitsForUser } from "./run-restore.ts";
+import { scrubTarget } from "./run-scrub.ts";
 
 /** These say nothing about the job, which goes on when the store works again. */
 const STORE_TROUBLES: ReadonlySet<ErrorCode> = new Set([
@@ -73,6 +80,7 @@ const steps: Readonly<Record<BackupJobKind, (run: JobRun) => Promise<void>>> = {
     await succeed(run, `backup ${run.job.backupId} is deleted; ${freed}`);
   },
   prune,
+  scrub: scrubTarget,
 };
 
 /** Resolves when the job has ended. @throws BlixardError STORE_*, NOT_LEADER: run it again */
@@ -176,15 +184,16 @@ function planNext({ job, cache, clock }: JobRun, { hasBackup = false } = {}): re
   const view = cache.snapshot();
   const { project, target, targetId, policy, vm, vmId, backupId } = job;
   const verify = view.object(backupPolicyKind, project, policy)?.spec.verify;
-  if (verify === undefined || job.kind === "prune") return [];
+  if (verify === undefined || job.kind === "prune" || job.kind === "scrub") return [];
   // A recovered store may end this job again. A test with the ID of a forgotten one would get that one's VM and disks.
   const id = jobIdOf(project, `after ${job.id} ${clock.now()}`);
   const created = job.created && { ...job.created, time: timeToMessage(clock.now()) };
   const sequence = nextSequence(view.backups, project, clock.now());
   const common = { id, project, target, targetId, policy, created, sequence };
-  if (hasBackup && verify === "data") return [newJob({ ...common, kind: "verify", vm, vmId, backupId })];
-  if (hasBackup && verify === "boot")
+  if (hasBackup && verify === "boot" && !backsUpVolume(job))
     return [newJob({ ...common, kind: "test", vm, vmId, backupId, restore: testOf(id, vm) })];
+  // A single volume has no VM that could boot.
+  if (hasBackup && verify !== "none") return [newJob({ ...common, kind: "verify", vm, vmId, backupId })];
   const isPlanned = view.backups.activeJobs
     .values()
     .some((other) => other.kind === "prune" && other.targetId === targetId && other.state === BackupJobState.WAITING);

@@ -35,6 +35,8 @@ import { requireNotifierRights } from "./notifier-rights.ts";
 import { requireSecretRights } from "../secret/secret-rights.ts";
 import { type AdmissionOptions, admit, type AdmittedOperation } from "../admission.ts";
 import type { Request } from "../request.ts";
+import { volumeKind } from "#kinds/declared/volume.ts";
+import { requireSamePoliciesOfVolume } from "../vm/keep-policies.ts";
 import { checkVmSettings, type ObjectRequester } from "./check-vm-settings.ts";
 import { refuseOwnedVolume } from "./volume-owners.ts";
 
@@ -212,6 +214,7 @@ export function checkPowers<T extends KindMessage>(
   const powersOf = (object: ObjectOf<T> | undefined) => (object && kind.powers?.(object.spec)) ?? [];
   requirePowers(requester, powersOf(plan.after), powersOf(plan.before));
   checkVmSettings(kind, requester, plan);
+  if (kind.name === volumeKind.name) requireSamePoliciesOfVolume(requester, plan);
   if (requester.principal !== undefined) requireSecretRights(requester.principal, requester.view, kind, plan);
   if (requester.principal !== undefined) requireNotifierRights(requester.principal, requester.view, plan);
   if (requester.principal !== undefined && plan.before !== undefined)

@@ -1,5 +1,4 @@
 /** Finds the problems of an object of any kind. Pure. */
-import type { BackupPolicy } from "#gen/api/blixard/v1/backup_policy_pb.ts";
 import type { Certificate } from "#gen/api/blixard/v1/certificate_pb.ts";
 import type { Job } from "#gen/api/blixard/v1/job_pb.ts";
 import type { Network } from "#gen/api/blixard/v1/network_pb.ts";
@@ -20,19 +19,15 @@ import type { Kind, KindMessage, ObjectOf } from "#kinds/kind.ts";
 import { withStatus } from "#kinds/plan-object.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import type { Vm } from "#model/vm/vm.ts";
-import { countText, someNames } from "#view/counts.ts";
-import { minuteText, timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
+import { timeFromMessage } from "#wire/common-codec.ts";
 import { isOfRunningApply } from "../apply/run/authorship.ts";
-import { dueTimesOf } from "../backup/due-times.ts";
 import { isUnplaced } from "./absence.ts";
+import { findPolicyProblems, findTargetProblems } from "./find-backup-problems.ts";
 import { findGroupProblems } from "./find-group-problems.ts";
 import { findRouteProblems, findServiceProblems } from "./find-service-problems.ts";
-import { describeMissingCopy, diskNodesOf, identityOfVm, lostNodesOf, sharedCauseOf } from "./find-vm-problems.ts";
-import { type Finding, grace, type Identity, NAMED, type Survey } from "./finding.ts";
+import { describeMissingCopy, diskNodesOf, identityOfVm, sharedCauseOf } from "./find-vm-problems.ts";
+import { type Finding, grace, type Identity, type Survey } from "./finding.ts";
 import { about, findWarnings, ownersIn } from "./object-findings.ts";
-
-/** Backups wait for each other, and a large one takes a while. */
-const LATE_BACKUP_MS = 3_600_000;
 
 type Finder<T extends KindMessage = KindMessage> = (survey: Survey, object: ObjectOf<T>) => readonly Finding[];
 
@@ -51,6 +46,7 @@ const finders = new Map([
   finder(certificateKind, findCertificateProblems),
   finder(networkKind, findNetworkProblems),
   finder(backupPolicyKind, findPolicyProblems),
+  finder(backupTargetKind, findTargetProblems),
 ]);
 
 export function findObjectProblems(survey: Survey, kind: Kind, stored: ObjectOf): readonly Finding[] {
@@ -159,27 +155,4 @@ function findCertificateProblems(_survey: Survey, certificate: ObjectOf<Certific
 function findNetworkProblems(_survey: Survey, network: ObjectOf<Network>): readonly Finding[] {
   const warnings = networkKind.warnings?.(network).filter((text) => !text.startsWith(NOT_ENCRYPTED));
   return findWarnings(networkKind, network, warnings);
-}
-
-function findPolicyProblems({ view, nowMs }: Survey, policy: ObjectOf<BackupPolicy>): readonly Finding[] {
-  const { metadata, spec } = policy;
-  const target = { kind: backupTargetKind.name, name: spec.target };
-  const causes = [{ kind: "unhealthy", project: metadata.project, subject: target }] as const;
-  const warnings = findWarnings(backupPolicyKind, policy).map((finding) => ({ ...finding, causes }));
-  const late = dueTimesOf(view, policy, nowMs, 0).filter(({ dueMs }) => nowMs - dueMs > LATE_BACKUP_MS);
-  if (late.length === 0) return warnings;
-  const sinceMs = late.reduce((least, { dueMs }) => Math.min(least, dueMs), Infinity);
-  const names = late.map(({ vm }) => vm.intent.name);
-  const finding: Finding = {
-    ...about(backupPolicyKind, policy, "backup_late"),
-    severity: "warning",
-    title: `${countText(late.length, "backup")} of policy ${metadata.name} ${late.length === 1 ? "is" : "are"} late`,
-    reason: `No backup of ${someNames(names, NAMED)} has succeeded since one was due at ${minuteText(timeToMessage(sinceMs))}`,
-    response: "The policy keeps trying.",
-    advice: `What was written since the last backup is not protected. \`blixard backup job list ${names[0]}\` shows the attempts.`,
-    sinceMs,
-    graceMs: grace.usualMs,
-    nodeIds: late.every(({ vm }) => vm.status.state === "lost") ? late.flatMap(({ vm }) => lostNodesOf(vm)) : [],
-  };
-  return [...warnings, finding];
 }

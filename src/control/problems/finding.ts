@@ -27,6 +27,7 @@ export type ProblemKind =
   | "copies_differ"
   | "backup_failed"
   | "backup_late"
+  | "backup_damaged"
   | "certificate_expiring"
   | "telemetry_lost"
   | "network_broken"

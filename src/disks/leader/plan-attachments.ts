@@ -63,7 +63,8 @@ export function planAttachments(
     if (next !== undefined) disks.push(withSize(vm, next, Number(volume.spec.sizeBytes)));
     else if (hasArrived(disk)) {
       const secretIds = Object.values(secretIdsOf(view, vm.intent) ?? {});
-      volumes.push({ before: versionedVolume(view, volume), after: withData(volume, { vmId: "", secretIds }) });
+      const after = withData(volume, { vmId: "", secretIds, lastVmLabels: { ...vm.intent.spec.labels } });
+      volumes.push({ before: versionedVolume(view, volume), after });
     }
   }
   // If a volume returns, its file in an older set has other data.

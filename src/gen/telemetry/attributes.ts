@@ -10,7 +10,7 @@ export const attributes = {
   "blixard.backup.done_size": { type: "int", brief: "Bytes that the transfer has dealt with so far." },
   "blixard.backup.read_size": { type: "int", brief: "Bytes that were read, because they may have changed." },
   "blixard.backup.added_size": { type: "int", brief: "Bytes that the backup has added to its target, after compression." },
-  "blixard.backup.job.kind": { type: "string", brief: "What the job does.", values: ["backup","restore","fill","verify","test","delete","prune"] },
+  "blixard.backup.job.kind": { type: "string", brief: "What the job does.", values: ["backup","restore","fill","verify","test","delete","prune","scrub"] },
   "blixard.certificate.name": { type: "string", brief: "Name of the certificate in its project." },
   "blixard.certificate.order.reason": { type: "string", brief: "Why the certificate is ordered.", values: ["hosts","request","renewal"] },
   "blixard.certificate.order.result": { type: "string", brief: "How the order has ended.", values: ["issued","unanswered","unavailable","rate_limited","refused"] },

@@ -18,14 +18,14 @@ export const backupAge = {
   seriesLimit: 50000,
 } as const;
 
-/** Time since a policy should have made a backup of the VM that does not exist yet, or 0. A pause of the policy does not count. Only the leader reports it. */
+/** Time since a policy should have made a backup of the VM that does not exist yet, or 0. A volume with backups of its own takes the place of a VM. A pause of the policy does not count. Only the leader reports it. */
 export const backupOverdue = {
   name: "blixard.backup.overdue",
   prometheusName: "blixard_backup_overdue_seconds",
   instrument: "gauge",
   unit: "s",
   valueType: "double",
-  brief: "Time since a policy should have made a backup of the VM that does not exist yet, or 0. A pause of the policy does not count. Only the leader reports it.",
+  brief: "Time since a policy should have made a backup of the VM that does not exist yet, or 0. A volume with backups of its own takes the place of a VM. A pause of the policy does not count. Only the leader reports it.",
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "required" },
@@ -63,14 +63,14 @@ export const backupPolicyPaused = {
   },
 } as const;
 
-/** 1 if the last job of this kind has failed, otherwise 0. Pruning has no VM. Only the leader reports it. */
+/** 1 if the last job of this kind has failed, otherwise 0. Prunes and scrubs have no VM. Only the leader reports it. */
 export const backupFailed = {
   name: "blixard.backup.failed",
   prometheusName: "blixard_backup_failed",
   instrument: "gauge",
   unit: "{job}",
   valueType: "int",
-  brief: "1 if the last job of this kind has failed, otherwise 0. Pruning has no VM. Only the leader reports it.",
+  brief: "1 if the last job of this kind has failed, otherwise 0. Prunes and scrubs have no VM. Only the leader reports it.",
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "recommended" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },

@@ -17,11 +17,11 @@ export const backupAdmit = {
   },
 } as const;
 
-/** A policy asks for a backup of one VM. It is the root of the trace. */
+/** A policy asks for a backup of one VM, or of a volume in its place. It is the root of the trace. */
 export const backupSchedule = {
   name: "backup.schedule",
   kind: "internal",
-  brief: "A policy asks for a backup of one VM. It is the root of the trace.",
+  brief: "A policy asks for a backup of one VM, or of a volume in its place. It is the root of the trace.",
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "required" },

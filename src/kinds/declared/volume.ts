@@ -237,7 +237,7 @@ export function redundancyText({ spec, status }: Volume): string {
 /** Says where the data of a volume is. */
 export interface VolumeData extends Pick<
   VolumeAssigned,
-  "hasData" | "vmId" | "nodeAddresses" | "deletion" | "secretIds" | "projectId" | "peakSnapshotCount"
+  "hasData" | "vmId" | "nodeAddresses" | "deletion" | "secretIds" | "lastVmLabels" | "projectId" | "peakSnapshotCount"
 > {
   readonly diskSets: readonly DiskSet[];
 }

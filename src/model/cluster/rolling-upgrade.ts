@@ -17,7 +17,7 @@
 export const OLDEST_RELEASE = "0.2.0";
 
 /** This program announces it. A peer that announces none has level 0. */
-export const FEATURE_LEVEL = 6;
+export const FEATURE_LEVEL = 7;
 
 interface UpgradeFeature {
   readonly level: number;
@@ -63,6 +63,12 @@ export const upgradeFeatures = {
     since: "0.3.0",
     reason:
       "A guardian of 0.2.0 writes ordinary passwords to logs, and all credentials of the guests that it had before the upgrade. So a node also masks logs when it reads them. A server of 0.2.0 refuses marks of credentials in the spec of a group or a job, so a client sends them beside it.",
+  },
+  singleVolumeBackups: {
+    level: 7,
+    since: "0.3.0",
+    reason:
+      "A node of 0.2.0 reads a single volume only from the file of a detached one. So the backup of a job's volume waits there until the run has ended.",
   },
 } as const satisfies Readonly<Record<string, UpgradeFeature>>;
 

@@ -12,6 +12,7 @@ type Groups<T> = Map<string, Map<string, T>>;
 export function createBackupIndex() {
   const jobs = new Map<string, BackupJob>();
   const activeJobs = new Map<string, BackupJob>();
+  const jobsWithVolumes: Groups<BackupJob> = new Map();
   const jobsOfVms: Groups<BackupJob> = new Map();
   const inTargets: Groups<Backup> = new Map();
   const ofVms: Groups<Backup> = new Map();
@@ -39,6 +40,9 @@ export function createBackupIndex() {
       setOrDelete(jobs, jobId, after);
       setOrDelete(activeJobs, jobId, after === undefined || hasEnded(after) ? undefined : after);
       setIn(jobsOfVms, vmOf(after ?? before), jobId, after);
+      const { project, disks = [] } = after ?? before ?? {};
+      for (const { volumeId } of disks)
+        if (volumeId !== "") setIn(jobsWithVolumes, `${project}/${volumeId}`, jobId, after);
       return { kind: "object", of: BACKUP_JOBS, ids: [jobId] };
     },
     "backup-listings": recordsIn(listings, valueOf(backupListingCodec)),
@@ -47,6 +51,7 @@ export function createBackupIndex() {
     jobs,
     activeJobs,
     jobsOfVm: ({ project, id }) => [...(jobsOfVms.get(`${project}/${id}`)?.values() ?? [])],
+    jobsWithVolume: ({ project, id }) => [...(jobsWithVolumes.get(`${project}/${id}`)?.values() ?? [])],
     inTargets,
     ofVm: ({ project, id }) => [...(ofVms.get(`${project}/${id}`)?.values() ?? [])],
     listings,

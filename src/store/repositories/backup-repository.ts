@@ -2,6 +2,7 @@
 import { equals } from "@bufbuild/protobuf";
 import { type Backup, type BackupJob, BackupSchema } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { BackupTargetStatus } from "#gen/api/blixard/v1/backup_target_pb.ts";
+import type { BackupCheck } from "#gen/api/blixard/v1/vm_pb.ts";
 import { hasEnded } from "#kinds/declared/backup/backup-records.ts";
 import { noUsage } from "#model/quota.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
@@ -68,6 +69,8 @@ export interface BackupRepository {
   add(term: LeaderTerm, jobs: readonly BackupJob[]): Promise<BatchOutcome>;
   /** Resolves with the job as it is now. A job that has ended never changes. */
   change(term: LeaderTerm, jobId: string, change: JobChange): Promise<{ job: BackupJob | undefined; revision: bigint }>;
+  /** Skips backups that are not listed. Resolves with the revision. @param checks by the IDs of the backups */
+  recordDataChecks(term: LeaderTerm, targetId: string, checks: ReadonlyMap<string, BackupCheck>): Promise<bigint>;
   forgetJobs(term: LeaderTerm, jobIds: readonly string[]): Promise<BatchOutcome>;
   forgetTargets(term: LeaderTerm, targetIds: readonly string[]): Promise<BatchOutcome>;
   /**
@@ -126,6 +129,21 @@ export function createBackupRepository(store: KeyValueStore, withinQuota = witho
       return applyControlWrites(store, term, writes);
     },
     change: (term, jobId, change) => settle(`change job ${jobId}`, () => tryChange(store, term, jobId, change)),
+    async recordDataChecks(term, targetId, checks) {
+      if (checks.size === 0) return 0n;
+      return settle(`record the checks of target ${targetId}`, async () => {
+        const { entries } = await store.range(backupPrefix(targetId), { signal: term.signal });
+        const writes = entries.flatMap((entry) => {
+          const before = backupCodec.decode(entry);
+          const dataCheck = checks.get(before.value.id);
+          if (dataCheck === undefined) return [];
+          const operations = [putRecord(entry.key, backupCodec, { ...before.value, dataCheck })];
+          return { id: before.value.id, compare: [unchanged(entry.key, before)], operations };
+        });
+        const { stale, revision = 0n } = await applyControlWrites(store, term, writes);
+        return stale.length === 0 ? { value: revision } : undefined;
+      });
+    },
     forgetJobs(term, jobIds) {
       const writes = jobIds.map((id) => ({ id, compare: [], operations: [deleteKey(backupJobKey(id))] }));
       return applyControlWrites(store, term, writes);

@@ -56,6 +56,7 @@ groups:
             - { id: test, value: test, brief: It boots a copy of the VM in a sealed network., stability: development }
             - { id: delete, value: delete, brief: It deletes a backup., stability: development }
             - { id: prune, value: prune, brief: It deletes expired backups and frees space., stability: development }
+            - { id: scrub, value: scrub, brief: It reads a share of the data of a target., stability: development }
 
   - id: span.blixard.backup.admit
     type: span
@@ -77,7 +78,7 @@ groups:
     type: span
     span_kind: internal
     stability: development
-    brief: A policy asks for a backup of one VM. It is the root of the trace.
+    brief: A policy asks for a backup of one VM, or of a volume in its place. It is the root of the trace.
     annotations:
       blixard: { span_name: backup.schedule }
     attributes:
@@ -167,7 +168,7 @@ groups:
     type: metric
     metric_name: blixard.backup.overdue
     stability: development
-    brief: Time since a policy should have made a backup of the VM that does not exist yet, or 0. A pause of the policy does not count. Only the leader reports it.
+    brief: Time since a policy should have made a backup of the VM that does not exist yet, or 0. A volume with backups of its own takes the place of a VM. A pause of the policy does not count. Only the leader reports it.
     instrument: gauge
     unit: s
     annotations:
@@ -204,7 +205,7 @@ groups:
     type: metric
     metric_name: blixard.backup.failed
     stability: development
-    brief: 1 if the last job of this kind has failed, otherwise 0. Pruning has no VM. Only the leader reports it.
+    brief: 1 if the last job of this kind has failed, otherwise 0. Prunes and scrubs have no VM. Only the leader reports it.
     instrument: gauge
     unit: "{job}"
     annotations:

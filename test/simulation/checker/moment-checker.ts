@@ -31,7 +31,7 @@ export function checkMoments(cluster: SimulatedCluster, ledger: Ledger): MomentC
   const restores = new Map<LedgerDisk, { moments: readonly Moment[] }>();
 
   function disksOf(vmId: string): readonly LedgerDisk[] {
-    // In its own backup, a detached volume takes the place of a VM.
+    // In its own backup, a volume takes the place of a VM.
     const volume = ledger.disks.get(vmId);
     if (volume !== undefined) return [volume];
     const intent = cluster.view().intents.get(vmId)?.value;
@@ -111,7 +111,10 @@ export function checkMoments(cluster: SimulatedCluster, ledger: Ledger): MomentC
     onStoreChanged,
     onHostEvent(_machine, event) {
       if (event.kind === "disks_opened") checkRestored(event.vmId, event.disks);
-      if (event.kind === "written" || event.kind === "disks_opened") recordMoment(event.vmId, event.disks);
+      if (event.kind !== "written" && event.kind !== "disks_opened") return;
+      recordMoment(event.vmId, event.disks);
+      // The backup of a single volume follows it into a VM.
+      for (const { volumeId = "" } of event.disks) if (timelines.has(volumeId)) recordMoment(volumeId);
     },
   });
   return {

@@ -3,11 +3,18 @@ import assert from "node:assert/strict";
 import { type BackupJob, BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { BackupPolicyService } from "#gen/api/blixard/v1/backup_policy_pb.ts";
 import { BackupTargetService } from "#gen/api/blixard/v1/backup_target_pb.ts";
+import { ProblemService } from "#gen/api/blixard/v1/problem_pb.ts";
 import { hasEnded } from "#kinds/declared/backup/backup-records.ts";
 import type { Scene } from "./scene.ts";
 
 export const MINUTE_MS = 60_000;
+export const DAY_MS = 24 * 60 * MINUTE_MS;
 export const TRANSFER_MS = 10_000;
+
+/** Lets the calendar advance without the cost of simulating that time. */
+export function skipTime({ machines }: Scene, durationMs: number): void {
+  for (const machine of machines) machine.stepClock(durationMs);
+}
 
 export async function addTarget(scene: Scene, { listingMs = 100, key = "" } = {}) {
   const { targets } = scene.cluster;
@@ -40,6 +47,11 @@ export async function addTarget(scene: Scene, { listingMs = 100, key = "" } = {}
     job,
     halfDone,
     result,
+    /** Resolves with the open problems whose kinds are about backups. */
+    async problems() {
+      const { problems } = await scene.client(ProblemService).listProblems({ withConsequences: true });
+      return problems.filter(({ kind }) => kind.startsWith("backup_"));
+    },
     untilQuiet: () => scene.until("the end of all jobs", async () => (await listJobs()).every(hasEnded)),
     addPolicy: (settings: object = {}, name = "often") =>
       policies.createBackupPolicy({ name, spec: { target: "nas", schedule: "* * * * *", ...settings } }),

@@ -2,11 +2,13 @@
 import assert from "node:assert/strict";
 import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
 import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
+import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
+import { SecretService } from "#gen/api/blixard/v1/secret_pb.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
 import { hasEnded } from "#kinds/declared/backup/backup-records.ts";
 import { CONTROL_ROLE } from "#store/writes/leadership.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
-import { addTarget } from "./backup-steps.ts";
+import { addTarget, DAY_MS, skipTime } from "./backup-steps.ts";
 import { type Scene, scenario } from "./scene.ts";
 import { secrets, setPassword } from "./secret-steps.ts";
 
@@ -122,4 +124,92 @@ scenario("the databases of a fill stop and start together, also after a cancella
     );
     for (const name of names) await scene.expectVm(name, { state: "running", spec: { volumes: [name] } });
   }
+});
+
+/** A worker shares `uploads` with the main program, and a cleaner mounts nothing else. */
+async function startSharingVm(scene: Scene) {
+  const backups = await addTarget(scene);
+  await scene.importImage("app");
+  for (const { volume: name } of request.volumes)
+    await scene.volumes.createVolume({ name, spec: { sizeBytes: 64n * MEBIBYTE } });
+  const programs = [
+    { name: "cleaner", volumes: ["uploads:/old"] },
+    { name: "worker", volumes: ["pgdata", "uploads:/in"] },
+  ];
+  const { spec } = await scene.createVm("shop", { image: "app", volumes: ["pgdata:/db", "uploads:/up"], programs });
+  const { contents } = await backups.make("shop");
+  return {
+    ...backups,
+    backedUp: contents.get("uploads"),
+    fill: () => backups.api.fillVolumes({ volumes: [{ volume: "uploads" }] }),
+    async expectAsBefore(): Promise<void> {
+      const vm = await scene.vm("shop");
+      assert.deepEqual([vm.state, vm.spec, vm.pending], ["running", spec, undefined]);
+    },
+  };
+}
+
+scenario("a volume that programs share is filled, and each program gets its mounts back", ONE, async (scene) => {
+  const { fill, result, backedUp, expectAsBefore } = await startSharingVm(scene);
+  const begun = await fill();
+  const view = () => scene.cluster.view();
+  const volumeCount = () => view().findVm("shop", "default")?.intent.spec.volumes.length;
+  for (const count of [1, 2]) {
+    await scene.until("the change of the VM", () => volumeCount() === count, { stepMs: 1 });
+    for (const machine of scene.machines) machine.killDaemon();
+    for (const machine of scene.machines) machine.start();
+  }
+  assert.equal(await result(begun), "succeeded");
+  await expectAsBefore();
+  assert.equal(scene.foundOn("uploads"), backedUp);
+});
+
+scenario("a fill that is cancelled in the middle of a detach starts its VM again", ONE, async (scene) => {
+  const { api, fill, result, backedUp, expectAsBefore } = await startSharingVm(scene);
+  const release = Promise.withResolvers<void>();
+  scene.quirks.beforeRelease = release.promise;
+  const begun = await fill();
+  await scene.pass(5000);
+  await api.cancelBackupJob({ name: begun.id });
+  await scene.pass(5000);
+  release.resolve();
+  assert.equal(await result(begun), "CANCELLED");
+  await expectAsBefore();
+  assert.ok((scene.foundOn("uploads") ?? 0) > (backedUp ?? Infinity));
+});
+
+scenario("a policy's run waits for a fill, and no other VM takes a volume meanwhile", ONE, async (scene) => {
+  const { fill, result, addPolicy, stored, expectAsBefore } = await startSharingVm(scene);
+  await addPolicy({ schedule: "@daily" });
+  scene.quirks.beforeShutdown = scene.pass();
+  const begun = await fill();
+  skipTime(scene, DAY_MS);
+  await assert.rejects(scene.createVm("early", { volumes: ["uploads"] }), /a fill job needs volume uploads/);
+  assert.equal(await result(begun), "succeeded");
+  await expectAsBefore();
+  await scene.until("the policy's backup", () => stored.size === 2);
+  assert.deepEqual(
+    [...stored.values()].map(({ contents }) => contents.has("uploads")),
+    [true, true],
+  );
+});
+
+scenario("secrets go to another project only with consent", ONE, async (scene) => {
+  const { api, make } = await addTarget(scene, { key: "k".repeat(44) });
+  await setPassword(scene, "create", "first");
+  await scene.volumes.createVolume({ name: "pgdata", spec: { sizeBytes: MEBIBYTE } });
+  await scene.createVm("db", { volumes: ["pgdata"], secrets });
+  await make("db");
+  const project = "staging";
+  await scene.client(ProjectService).createProject({ name: project });
+  const fill = { project, sourceProject: "default", volumes: [{ volume: "pgdata" }] };
+  const refusal = { message: /copy secrets of project default to project staging: password$/, hint: /--yes/ };
+  await assert.rejects(api.fillVolumes(fill), refusal);
+  await assert.rejects(api.restoreBackup({ project, sourceProject: "default", backup: { name: "db" } }), refusal);
+  const secretNames = async () =>
+    (await scene.client(SecretService).listSecrets({ project })).items.map(({ metadata }) => metadata?.name);
+  await scene.settle(api.fillVolumes({ ...fill, keptSecrets: ["password"] }));
+  assert.deepEqual(await secretNames(), []);
+  await scene.settle(api.fillVolumes({ ...fill, copySecrets: true }));
+  assert.deepEqual(await secretNames(), ["password"]);
 });

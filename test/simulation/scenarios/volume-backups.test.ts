@@ -83,9 +83,10 @@ scenario(
   },
 );
 
-scenario("a policy keeps the last backup of a detached volume until the volume is deleted", async (scene) => {
+scenario("a policy keeps a VM's last backup with a detached volume until the volume is deleted", async (scene) => {
   const { stored, addPolicy } = await addTarget(scene);
-  const countWithVolume = () => [...stored.values()].filter(({ contents }) => contents.has("pgdata")).length;
+  const countWithVolume = () =>
+    [...stored.values()].filter(({ vmName, contents }) => vmName === "db" && contents.has("pgdata")).length;
   await scene.volumes.createVolume({ name: "pgdata", spec: { sizeBytes: MEBIBYTE } });
   await scene.createVm("db", { ...WITH_DISK, volumes: ["pgdata"] });
   await addPolicy({ keepLast: 1 });

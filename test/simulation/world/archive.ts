@@ -10,6 +10,16 @@ export interface SimulatedBackup extends StoredBackup {
   readonly contents: ReadonlyMap<string, number>;
 }
 
+/** A chunk that several backups share has rotted. */
+export interface RottenChunk {
+  readonly backupIds: Set<string>;
+  /** A scrub reads it with the share that has this index. */
+  readonly share: number;
+  /** The backups of this VM or volume still have its content. Undefined: none has. */
+  readonly stillIn?: string;
+  isMarked?: boolean;
+}
+
 export interface SimulatedTargets {
   /** By the target's place, then by ID. */
   readonly places: Map<string, Map<string, SimulatedBackup>>;
@@ -18,6 +28,9 @@ export interface SimulatedTargets {
   durationOf: (work: "transfer" | "request" | "listing") => number;
   /** So many times, a backup has begun to write. */
   begunWrites: number;
+  rot: RottenChunk[];
+  /** The index of each share that a scrub has read. */
+  readonly scrubbedShares: number[];
   /** Called when a backup is complete. */
   onWritten: (backup: SimulatedBackup) => void;
 }
@@ -75,9 +88,30 @@ export function createSimulatedArchive(targets: SimulatedTargets, host: Simulate
       const backup = { ...description, ...sizes, settings, parts: listed, contents };
       const stored = (await reach(access, call)).getOrInsert(description.id, backup);
       if (stored === backup) targets.onWritten(backup);
+      // A backup writes a marked chunk again, and reuses any other.
+      targets.rot = targets.rot.filter(({ isMarked, stillIn }) => !isMarked || stillIn !== description.vmName);
+      for (const { stillIn, backupIds } of targets.rot) if (stillIn === description.vmName) backupIds.add(backup.id);
       return stored;
     },
+    async scrub(access, { share, suspectIds }, call) {
+      await reach(access, call);
+      await transferPart(call, 0, 1);
+      const ids = [...(await reach(access, call)).keys()];
+      if (share !== undefined) targets.scrubbedShares.push(share.index);
+      for (const chunk of targets.rot) chunk.isMarked ||= chunk.share === share?.index;
+      const isDamaged = (id: string): boolean =>
+        targets.rot.some(({ backupIds, isMarked }) => backupIds.has(id) && (isMarked || suspectIds.includes(id)));
+      const damaged = ids.filter(isDamaged).map((id) => ({ id, reason: "a chunk has the wrong checksum" }));
+      return {
+        readBytes: ids.length,
+        damaged,
+        intactIds: ids.filter((id) => suspectIds.includes(id) && !isDamaged(id)),
+      };
+    },
     async restore(access, { id, parts }, call) {
+      const rotten = targets.rot.filter(({ backupIds }) => backupIds.has(id));
+      for (const chunk of rotten) chunk.isMarked = true;
+      if (rotten.length > 0) throw new BlixardError("BACKUP_DAMAGED", "a chunk has the wrong checksum");
       for (const [index, part] of parts.entries()) {
         await transferPart(call, index, parts.length);
         const content = (await get(access, id, call)).contents.get(part.name);

@@ -154,6 +154,8 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
       fault: undefined,
       durationOf: (work) => random.between(1, work === "transfer" ? 15_000 : 300),
       begunWrites: 0,
+      rot: [],
+      scrubbedShares: [],
       onWritten: () => undefined,
     },
     authority: {

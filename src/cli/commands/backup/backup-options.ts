@@ -1,6 +1,9 @@
-/** Arguments and options that several commands about backups have. */
+/** Arguments, options and questions that several commands about backups have. */
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
+import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
 import { anyText, option, repeated, textOption } from "../../command.ts";
+import { confirm } from "../../confirm.ts";
+import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../usage-error.ts";
 
 export const backupArgument = {
@@ -31,6 +34,23 @@ export const sourceOptions = {
     complete: { kind: "secret" },
   }),
 };
+
+/**
+ * A copy of a secret cannot be taken back, so scripts must agree too. Resolves with false if no secret leaves its project.
+ * @throws as `confirm`
+ */
+export async function confirmSecrets(
+  context: CommandContext,
+  previews: readonly BackupJob[],
+  yes: boolean,
+): Promise<boolean> {
+  const names = new Set(previews.flatMap(({ restore }) => Object.keys(restore?.secrets ?? {})));
+  const { project = "", sourceProject = "" } = previews[0] ?? {};
+  if (sourceProject === "" || names.size === 0) return false;
+  const warning = `Every operator of project ${project} can then read these secrets of project ${sourceProject}: ${[...names].toSorted().join(", ")}.`;
+  await confirm(context, warning, yes);
+  return true;
+}
 
 export function referenceOf(name: string, { target = "", at }: { target: string | undefined; at: number | undefined }) {
   return { name, target, time: at === undefined ? undefined : timestampFromMs(at) };

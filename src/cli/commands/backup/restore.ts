@@ -9,7 +9,7 @@ import { networkOf } from "../../vm/vm-options.ts";
 import { waitForVm } from "../../vm/wait-for-vm.ts";
 import { startLimit, VM_TIMEOUT_MS, waitForAnswer } from "../../wait.ts";
 import { operationOptions } from "../vm/vm-operation.ts";
-import { backupArgument, choiceOptions, referenceOf, sourceOptions } from "./backup-options.ts";
+import { backupArgument, choiceOptions, confirmSecrets, referenceOf, sourceOptions } from "./backup-options.ts";
 import { followJob, printJob } from "./jobs.ts";
 
 export const backupRestore = defineCommand({
@@ -31,6 +31,7 @@ export const backupRestore = defineCommand({
     stopped: flag("Do not start the VM."),
     network: option("NETWORK", "Another network: the name of a private one, none, user or bridge=NAME.", networkOf),
     anywhere: flag("Leave out the VM's constraints, affinities and processor, which these nodes may not meet."),
+    yes: flag("Do not ask before secrets are copied from another project.", { short: "y" }),
     ...operationOptions,
   },
   examples: {
@@ -61,7 +62,10 @@ export const backupRestore = defineCommand({
       operationId,
     };
     const backups = context.node.client(BackupService);
-    const begun = await waitForAnswer(context, backup, (call) => backups.restoreBackup(request, call));
+    const send = (more: { readonly preview: true } | { readonly copySecrets: boolean }) =>
+      waitForAnswer(context, backup, (call) => backups.restoreBackup({ ...request, ...more }, call));
+    const previews = options.from === undefined || options.yes ? [] : [await send({ preview: true })];
+    const begun = await send({ copySecrets: options.yes || (await confirmSecrets(context, previews, false)) });
     const grants = begun.restore?.grants ?? [];
     if (grants.length > 0) {
       await context.printer.note(

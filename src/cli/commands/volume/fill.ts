@@ -18,7 +18,7 @@ import type { CommandContext } from "../../context.ts";
 import { nodeOptions } from "../../node-options.ts";
 import { printable } from "../../output/text.ts";
 import { startLimit, waitForAnswer, waitOptions } from "../../wait.ts";
-import { choiceOptions, referenceOf, sourceOptions } from "../backup/backup-options.ts";
+import { choiceOptions, confirmSecrets, referenceOf, sourceOptions } from "../backup/backup-options.ts";
 import { followJob } from "../backup/jobs.ts";
 
 const fillOptions = {
@@ -41,7 +41,7 @@ interface Fill {
 export const volumeFill = defineCommand({
   summary: "Gives volumes the data of the newest backups, also those of another project.",
   description:
-    "Each volume gets the newest backup of a volume with its name, and the project gets the secrets in that backup. VMs and groups that use either are stopped meanwhile, and the command waits until they run again. The earlier data and values go to the trash. On a terminal, it asks first. The cluster does the work, also if the command ends. `backup job cancel` stops it, and starts everything again.",
+    "Each volume gets the newest backup of a volume with its name, and the project gets the secrets in that backup. VMs and groups that use either are stopped meanwhile, and the command waits until they run again. The earlier data and values go to the trash. On a terminal, it asks first. Without one, it copies secrets from another project only with --yes. The cluster does the work, also if the command ends. `backup job cancel` stops it, and starts everything again.",
   arguments: {
     volumes: {
       description: "Names of the volumes (default: all of the project, or if it has none, all of the other one).",
@@ -66,7 +66,7 @@ export const volumeFill = defineCommand({
       sourceProject: options.from ?? "",
       keptSecrets: options.keepSecret,
     };
-    const send = (more: { readonly preview: true } | { readonly operationId: string }) =>
+    const send = (more: { readonly preview: true } | { readonly operationId: string; readonly copySecrets: boolean }) =>
       waitForAnswer(context, "the fill", (call) => backups.fillVolumes({ ...request, ...more }, call));
     const { users = [], replacedSecrets: secrets = [] } = (await send({ preview: true })).fill ?? {};
     const titles = users.map(titleOfObject);
@@ -76,12 +76,14 @@ export const volumeFill = defineCommand({
       ...(users.length === 0 ? [] : [`Meanwhile, these stop: ${titles.join(", ")}.`]),
     ];
     await context.printer.note(...lines);
-    await confirm(
+    const copySecrets = await confirmSecrets(
       context,
-      "What is replaced stays in the trash for a day.",
-      options.yes || !context.io.stdin.isTerminal,
+      fills.map(({ preview }) => preview),
+      options.yes,
     );
-    const begun = await send({ operationId: context.io.randomHex(16) });
+    const isConfirmed = options.yes || copySecrets || !context.io.stdin.isTerminal;
+    await confirm(context, "What is replaced stays in the trash for a day.", isConfirmed);
+    const begun = await send({ operationId: context.io.randomHex(16), copySecrets });
     await context.printer.note(`Job ${begun.id} does that, also if this command ends.`);
     const job = await followJob(context, startLimit(options.timeout), begun).catch(async (error: unknown) => {
       if (!context.signal.aborted) await succeeds(printPartialResult(context, begun));

@@ -338,3 +338,17 @@ x-blixard:
   assert.deepEqual(project.all("backup-target"), [{ name: "nas", url: "/mnt/nas", no_encryption: true }]);
   assert.deepEqual(project.all("network"), [{ name: "shop", egress: true }]);
 });
+
+test("the backups of a project and of a service select a job with a volume", () => {
+  const backup = 'backup: { target: nas, schedule: "@daily" }';
+  const project = convertProject(
+    `${services(`report: { image: a, volumes: [out:/out], x-blixard: { schedule: 0 3 * * *, ${backup} } }`)}volumes: { out: {} }
+x-blixard: { ${backup} }`,
+  );
+  const labels = Object.entries(project.table("job", "shop-report")["labels"] ?? {}).map((pair) => pair.join("="));
+  const selectors = project.all("backup-policy").map(({ select }) => String(select));
+  assert.deepEqual(selectors.filter((each) => labels.includes(each)).toSorted(), [
+    "compose.data=shop",
+    "compose.service=shop-report",
+  ]);
+});

@@ -97,10 +97,7 @@ function declareMachine(translation: Translation, machine: Machine, plans: Plans
   const after = plans.order.get(machine);
   table.set("image", plans.images.get(main), valueAt(main.value, "image"));
   table.set("after", after, valueAt(main.value, "depends_on"));
-  table.set(
-    "labels",
-    new Map([[SERVICE_LABEL, name], ...(hasVolumes && !isJob ? [[DATA_LABEL, prefix] as const] : [])]),
-  );
+  table.set("labels", new Map([[SERVICE_LABEL, name], ...(hasVolumes ? [[DATA_LABEL, prefix] as const] : [])]));
   if (kind === "job") addTriggers(translation, machine, plans, table);
   else addCount(translation, machine, kind, table);
   addResources(translation, machine, table);

@@ -1,23 +1,19 @@
-/** A backup policy backs up the VMs that it selects on a schedule, tests the backups, and deletes old ones. */
+/** A backup policy backs up the VMs and volumes that it selects on a schedule, tests the backups, and deletes old ones. */
 import {
   type BackupPolicy,
   BackupPolicySchema,
   BackupPolicyService,
   type BackupPolicySpec,
 } from "#gen/api/blixard/v1/backup_policy_pb.ts";
-import type { Backup, BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
-import { isInFuture } from "#base/clock.ts";
+import type { Backup } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { Retention } from "#model/backup/plan-retention.ts";
 import { nextRunMs, parseSchedule, scheduleField, timeZoneField } from "#model/schedule.ts";
-import { readSelector } from "#model/network/network-texts.ts";
-import { selects } from "#model/network/plan-connection.ts";
-import type { Vm } from "#model/vm/vm.ts";
 import { choiceField, flagField, integerField, termsField, textField } from "#model/vm/vm-field-kinds.ts";
-import { isBeingDeleted } from "#model/vm/vm-intent.ts";
-import { minuteText, timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
+import { minuteText, timeToMessage } from "#wire/common-codec.ts";
 import { backupTargetKind } from "./backup-target.ts";
 import { defineKind, type Kind, type KindView, type ObjectOf } from "../../kind.ts";
 import { countFutureBackups, futureWarnings, lastResult, newest } from "./backup-records.ts";
+import { backupJobsOf, lastTurnMs, subjectsOf } from "./policy-subjects.ts";
 
 const KEEP_FIELDS = ["keepLast", "keepHourly", "keepDaily", "keepWeekly", "keepMonthly"] as const;
 const CHECKS = ["none", "data", "boot"] as const;
@@ -28,7 +24,7 @@ const keepOne = (period: string, title: string) =>
 export const backupPolicyKind: Kind<BackupPolicy> = defineKind({
   name: "backup-policy",
   plural: "backup-policies",
-  summary: "which VMs are backed up when, and for how long",
+  summary: "which VMs and volumes are backed up when, and for how long",
   example: ["nightly", "--select", "tier=db", "--target", "nas", "--schedule", "@daily", "--keep-daily", "7"],
   examples: {
     "Back up the databases at 03:00 UTC, test each backup, and keep those of seven days":
@@ -37,7 +33,11 @@ export const backupPolicyKind: Kind<BackupPolicy> = defineKind({
   schema: BackupPolicySchema,
   service: BackupPolicyService,
   fields: {
-    select: termsField({ title: "Selects", summary: "Label of its VMs", otherwise: "all VMs of the project" }),
+    select: termsField({
+      title: "Selects",
+      summary: "Label of its VMs, groups, jobs or volumes",
+      otherwise: "all of the project",
+    }),
     target: textField({
       title: "Target",
       summary: "Name of its backup target",
@@ -63,10 +63,15 @@ export const backupPolicyKind: Kind<BackupPolicy> = defineKind({
       choices: CHECKS,
       default: "none",
     }),
+    noScrub: flagField({
+      title: "No scrub",
+      summary: "Do not read a share of the target's data back each day, which checks all of it in four weeks",
+      default: false,
+    }),
     paused: flagField({ title: "Paused", summary: "Begin no backups and delete none", default: false }),
   },
   required: ["target", "schedule"],
-  changeable: ["select", "target", "schedule", "timeZone", "verify", "paused", ...KEEP_FIELDS],
+  changeable: ["select", "target", "schedule", "timeZone", "verify", "noScrub", "paused", ...KEEP_FIELDS],
   normalize: (spec) => ({ ...spec, ...parseSchedule(spec) }),
   uses: ({ target }) => [{ kind: backupTargetKind.name, name: target, field: "spec.target" }],
   assign({ metadata, spec, assigned }, view) {
@@ -75,6 +80,7 @@ export const backupPolicyKind: Kind<BackupPolicy> = defineKind({
   },
   weakensBackups(before, after) {
     if (after.paused && !before.paused) return "paused";
+    if (after.noScrub && !before.noScrub) return "noScrub";
     if (after.select.some((term) => !before.select.includes(term))) return "select";
     if (after.target !== before.target) return "target";
     // A faster schedule pushes older backups out of `keepLast`, and another zone changes which ones are of the same day.
@@ -87,15 +93,17 @@ export const backupPolicyKind: Kind<BackupPolicy> = defineKind({
     return KEEP_FIELDS.find((name) => (keepsAll(before) ? after[name] > 0 : after[name] < before[name]));
   },
   status(policy, view, nowMs) {
-    const vms = selectedVms(view, policy).toArray();
-    const jobs = vms.map((vm) => backupJobsOf(view, policy, vm));
-    const sinceMs = vms.reduce((least, vm) => Math.min(least, lastTurnMs(view, policy, vm, nowMs)), Infinity);
+    const subjects = subjectsOf(view, policy);
+    const volumeCount = subjects.filter(({ kind }) => kind === "volume").length;
+    const jobs = subjects.map((subject) => backupJobsOf(view, policy, subject));
+    const sinceMs = subjects.reduce((least, each) => Math.min(least, lastTurnMs(view, policy, each, nowMs)), Infinity);
     const dueMs = Number.isFinite(sinceMs) ? nextRunMs(policy.spec, sinceMs) : nowMs;
-    const nextMs = vms.length === 0 || policy.spec.paused ? Infinity : dueMs;
+    const nextMs = subjects.length === 0 || policy.spec.paused ? Infinity : dueMs;
     const { own, earlier } = backupsOfPolicy(view, policy);
     return {
-      selectedCount: vms.length,
-      failedCount: jobs.filter((ofVm) => lastResult(ofVm)?.failure !== undefined).length,
+      selectedCount: subjects.length - volumeCount,
+      volumeCount,
+      failedCount: jobs.filter((ofSubject) => lastResult(ofSubject)?.failure !== undefined).length,
       lastRunTime: newest(jobs.flat())?.created?.time,
       nextRunTime: nextMs === Infinity ? undefined : timeToMessage(nextMs),
       earlierBackupCount: earlier.length,
@@ -110,12 +118,19 @@ export const backupPolicyKind: Kind<BackupPolicy> = defineKind({
     { title: "Failed", text: ({ status }) => String(status?.failedCount ?? 0) },
     { title: "Next run", text: ({ spec, status }) => (spec.paused ? "paused" : minuteText(status?.nextRunTime)) },
   ],
-  details: ({ status }) => [["Last run", minuteText(status?.lastRunTime)]],
+  details: ({ status }) => [
+    ["Last run", minuteText(status?.lastRunTime)],
+    ["Single volumes", String(status?.volumeCount || "")],
+  ],
   warnings: ({ metadata: { name }, spec, status }) => [
     ...(spec.paused ? [`It makes no backups until you resume it: \`blixard backup policy resume ${name}\`.`] : []),
     ...futureWarnings(status?.futureBackupCount),
-    ...(status?.selectedCount === 0 && spec.select.length > 0 ? [`No VM matches ${spec.select.join(",")} now.`] : []),
-    ...(status?.failedCount ? ["The last backup of a VM has failed. `blixard backup job list` says why."] : []),
+    ...(status?.selectedCount === 0 && !status.volumeCount && spec.select.length > 0
+      ? [`No VM matches ${spec.select.join(",")} now.`]
+      : []),
+    ...(status?.failedCount
+      ? ["The last backup of a VM or a volume has failed. `blixard backup job list` says why."]
+      : []),
     ...(status?.earlierBackupCount
       ? [
           `An earlier policy with this name has left backups (${status.earlierBackupCount}). They stay until you delete them: \`blixard backup delete ID\`.`,
@@ -123,7 +138,7 @@ export const backupPolicyKind: Kind<BackupPolicy> = defineKind({
       : []),
   ],
   isFailing: ({ status }) =>
-    status !== undefined && status.failedCount > 0 && status.failedCount === status.selectedCount,
+    status !== undefined && status.failedCount > 0 && status.failedCount === status.selectedCount + status.volumeCount,
 });
 
 export function retentionOf(spec: BackupPolicySpec): Retention {
@@ -140,36 +155,4 @@ export function backupsOfPolicy(view: KindView, { metadata, spec }: ObjectOf<Bac
     ({ policyId }) => (policyId === metadata.id ? "own" : "earlier"),
   );
   return { own, earlier };
-}
-
-/**
- * A policy never selects a VM that is being restored, that tests a backup, or that runs a job. The members of groups have
- * no data but that on their volumes.
- */
-export function selectedVms(view: KindView, { metadata, spec }: ObjectOf<BackupPolicy>): IteratorObject<Vm> {
-  const selector = readSelector(spec.select);
-  return view
-    .vmsByName(metadata.project)
-    .filter(
-      ({ intent }) => !isBeingDeleted(intent) && intent.restoreJobId === undefined && intent.owner?.kind !== "job",
-    )
-    .filter(({ intent }) => intent.owner === undefined || intent.spec.volumes.length > 0)
-    .filter(({ intent }) => selects(selector, intent.spec.labels));
-}
-
-export function backupJobsOf(view: KindView, { metadata }: ObjectOf<BackupPolicy>, { intent }: Vm): BackupJob[] {
-  return view.backups.jobsOfVm(intent).filter(({ kind, policy }) => kind === "backup" && policy === metadata.name);
-}
-
-/**
- * The VM's next backup is due at the first run after this time. So any number of missed runs become one, and runs
- * during a backup are left out.
- * @returns -Infinity if the turn is dated in the future. Nobody knows how long ago it was, so the VM is due at once
- */
-export function lastTurnMs(view: KindView, policy: ObjectOf<BackupPolicy>, vm: Vm, nowMs: number): number {
-  const job = newest(backupJobsOf(view, policy, vm));
-  const jobMs = Math.max(timeFromMessage(job?.created?.time), timeFromMessage(job?.endTime));
-  const { id, created } = policy.metadata;
-  const turnMs = job?.policyId === id ? jobMs : Math.max(jobMs, timeFromMessage(created?.time), vm.intent.createTimeMs);
-  return isInFuture(turnMs, nowMs) ? -Infinity : turnMs;
 }

@@ -15,7 +15,7 @@ import { isDiskName, MAXIMUM_DISKS } from "#model/vm/vm-disk.ts";
 import { timeFromMessage } from "#wire/common-codec.ts";
 import type { BackupView } from "../../backup-view.ts";
 
-const backupJobKinds = ["backup", "restore", "fill", "verify", "test", "delete", "prune"] as const;
+const backupJobKinds = ["backup", "restore", "fill", "verify", "test", "delete", "prune", "scrub"] as const;
 export type BackupJobKind = (typeof backupJobKinds)[number];
 
 /** Undefined: it is a job of a newer release. */
@@ -119,7 +119,21 @@ export function listedDisks(disks: readonly { name: string; sizeBytes: number | 
   return named.slice(0, MAXIMUM_DISKS + 1).map(({ name, sizeBytes }) => ({ name, sizeBytes: BigInt(sizeBytes) }));
 }
 
-/** The backup of a detached volume has the volume's name and ID in place of a VM's. */
+/** Some of its data is missing or wrong. Data that is only archived can come back. */
+export function isDamaged({ dataCheck }: Backup): boolean {
+  return dataCheck !== undefined && dataCheck.failure !== "" && !dataCheck.advisory;
+}
+
+export function scrubsOf(view: BackupView, { project, id }: { readonly project: string; readonly id: string }) {
+  return view.jobsOfVm({ project, id: "" }).filter(({ kind, targetId }) => kind === "scrub" && targetId === id);
+}
+
+/** Returns whether the job backs up a single volume. */
+export function backsUpVolume({ disks, vmId }: BackupJob): boolean {
+  return disks[0]?.volumeId === vmId;
+}
+
+/** The backup of a single volume has the volume's name and ID in place of a VM's. */
 export function isOfVolume({ guest }: Backup): boolean {
   return guest === "none";
 }

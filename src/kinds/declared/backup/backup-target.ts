@@ -19,7 +19,7 @@ import { choiceField, flagField, textField } from "#model/vm/vm-field-kinds.ts";
 import { minuteText } from "#wire/common-codec.ts";
 import { defineKind, type Kind, type ObjectOf } from "../../kind.ts";
 import { referenceText } from "../../secret-references.ts";
-import { countFutureBackups, futureWarnings, newest } from "./backup-records.ts";
+import { countFutureBackups, futureWarnings, lastResult, newest, scrubsOf } from "./backup-records.ts";
 
 const S3_URL = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])(?:\/([\w./-]*))?$/;
 const CONNECTION = [
@@ -166,7 +166,17 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
     const { readTime, problem = "", unreadable = [] } = backups.listings.get(metadata.id) ?? {};
     const lastBackupTime = newest(inside?.values() ?? [])?.time;
     const futureBackupCount = countFutureBackups(inside?.values() ?? [], nowMs);
-    return { readTime, problem, unreadable, backupCount: inside?.size ?? 0, lastBackupTime, futureBackupCount };
+    const scrubs = scrubsOf(backups, metadata).filter(({ failure, scrub }) => !failure && !scrub?.isRecheck);
+    const scrubTime = lastResult(scrubs)?.endTime;
+    return {
+      readTime,
+      scrubTime,
+      problem,
+      unreadable,
+      backupCount: inside?.size ?? 0,
+      lastBackupTime,
+      futureBackupCount,
+    };
   },
   columns: [
     { title: "URL", text: ({ spec }) => spec.url },
@@ -175,7 +185,10 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
     { title: "Last backup", text: ({ status }) => minuteText(status?.lastBackupTime) },
     { title: "Problem", text: ({ status }) => status?.problem ?? "" },
   ],
-  details: ({ status }) => [["Last read", minuteText(status?.readTime)]],
+  details: ({ status }) => [
+    ["Last read", minuteText(status?.readTime)],
+    ["Last scrub", minuteText(status?.scrubTime)],
+  ],
   warnings: ({ status }) => [
     ...(status?.problem ? [`It cannot be read: ${status.problem}.`] : []),
     ...(status?.unreadable ?? []).map((text) => `Backup ${text}.`),

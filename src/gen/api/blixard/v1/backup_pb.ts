@@ -19,7 +19,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/backup.proto.
  */
 export const file_blixard_v1_backup: GenFile = /*@__PURE__*/
-  fileDesc("ChdibGl4YXJkL3YxL2JhY2t1cC5wcm90bxIKYmxpeGFyZC52MSLQAwoGQmFja3VwEgoKAmlkGAEgASgJEg8KB3Byb2plY3QYAiABKAkSDgoGdGFyZ2V0GAMgASgJEhEKCXRhcmdldF9pZBgEIAEoCRIKCgJ2bRgFIAEoCRINCgV2bV9pZBgGIAEoCRIoCgR0aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZwb2xpY3kYCCABKAkSEgoKc2l6ZV9ieXRlcxgJIAEoBBIUCgxzdG9yZWRfYnl0ZXMYCiABKAQSDQoFZ3Vlc3QYCyABKAkSKwoKZGF0YV9jaGVjaxgMIAEoCzIXLmJsaXhhcmQudjEuQmFja3VwQ2hlY2sSKwoKYm9vdF9jaGVjaxgNIAEoCzIXLmJsaXhhcmQudjEuQmFja3VwQ2hlY2sSDwoHZm9yZWlnbhgOIAEoCBIZChFvcmlnaW5fY2x1c3Rlcl9pZBgPIAEoCRIWCg5vcmlnaW5fcHJvamVjdBgQIAEoCRIlCgVkaXNrcxgRIAMoCzIWLmJsaXhhcmQudjEuQmFja3VwRGlzaxIQCghzZXF1ZW5jZRgSIAEoBBIRCglwb2xpY3lfaWQYEyABKAkSDgoGc2VyaWVzGBQgASgJIi4KCkJhY2t1cERpc2sSDAoEbmFtZRgBIAEoCRISCgpzaXplX2J5dGVzGAIgASgEIjAKDVJlcXVlc3RlZERpc2sSDAoEbmFtZRgBIAEoCRIRCgl2b2x1bWVfaWQYAiABKAkilwUKCUJhY2t1cEpvYhIKCgJpZBgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEgwKBGtpbmQYAyABKAkSDgoGdGFyZ2V0GAQgASgJEhEKCXRhcmdldF9pZBgFIAEoCRIKCgJ2bRgGIAEoCRINCgV2bV9pZBgHIAEoCRIRCgliYWNrdXBfaWQYCCABKAkSDgoGcG9saWN5GAkgASgJEiMKB2NyZWF0ZWQYCiABKAsyEi5ibGl4YXJkLnYxLkNoYW5nZRIpCgVzdGF0ZRgLIAEoDjIaLmJsaXhhcmQudjEuQmFja3VwSm9iU3RhdGUSDwoHbWVzc2FnZRgMIAEoCRISCgpkb25lX2J5dGVzGA0gASgEEhMKC3RvdGFsX2J5dGVzGA4gASgEEg8KB25vZGVfaWQYDyABKAkSEAoIYXR0ZW1wdHMYECABKA0SLgoKc3RhcnRfdGltZRgRIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLAoIZW5kX3RpbWUYEiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEioKB2ZhaWx1cmUYEyABKAsyGS5ibGl4YXJkLnYxLkJhY2t1cEZhaWx1cmUSKgoHcmVzdG9yZRgUIAEoCzIZLmJsaXhhcmQudjEuQmFja3VwUmVzdG9yZRIoCgVkaXNrcxgVIAMoCzIZLmJsaXhhcmQudjEuUmVxdWVzdGVkRGlzaxIQCghzZXF1ZW5jZRgWIAEoBBIRCglwb2xpY3lfaWQYFyABKAkSDgoGc2VyaWVzGBggASgJEhYKDnNvdXJjZV9wcm9qZWN0GBkgASgJEiQKBGZpbGwYGiABKAsyFi5ibGl4YXJkLnYxLkJhY2t1cEZpbGwi2gEKCkJhY2t1cEZpbGwSKQoHdm9sdW1lcxgBIAMoCzIYLmJsaXhhcmQudjEuRmlsbGVkVm9sdW1lEiMKBXVzZXJzGAIgAygLMhQuYmxpeGFyZC52MS5GaWxsVXNlchIUCgxrZXB0X3NlY3JldHMYAyADKAkSGAoQcmVwbGFjZWRfc2VjcmV0cxgEIAMoCRIOCgZyaWdodHMYBSADKAkSFQoNc3RvcHBlZF9jb3VudBgGIAEoDRITCgtpc19zdGFydGluZxgHIAEoCBIQCghwcm9ibGVtcxgIIAMoCSJfCgxGaWxsZWRWb2x1bWUSDAoEbmFtZRgBIAEoCRIRCgliYWNrdXBfaWQYAiABKAkSDgoGdGFyZ2V0GAMgASgJEg4KBmpvYl9pZBgEIAEoCRIOCgZyZXN1bHQYBSABKAki0QEKCEZpbGxVc2VyEgwKBGtpbmQYASABKAkSCgoCaWQYAiABKAkSDAoEbmFtZRgDIAEoCRIOCgZtb3VudHMYBCADKAkSEwoLd2FzX3N0b3BwZWQYBSABKAgSFAoMbWVtYmVyX2NvdW50GAYgASgNEhIKBWNvdW50GAcgASgNSACIAQESCwoDbWluGAggASgNEgsKA21heBgJIAEoDRISCgpjcHVfdGFyZ2V0GAogASgNEhYKDnJlcXVlc3RfdGFyZ2V0GAsgASgNQggKBl9jb3VudCJJCg1CYWNrdXBGYWlsdXJlEg8KB21lc3NhZ2UYASABKAkSJwoGZGV0YWlsGAIgASgLMhcuYmxpeGFyZC52MS5FcnJvckRldGFpbCLKBAoNQmFja3VwUmVzdG9yZRIMCgRuYW1lGAEgASgJEg8KB3N0b3BwZWQYAiABKAgSJgoHbmV0d29yaxgDIAEoCzIVLmJsaXhhcmQudjEuVm1OZXR3b3JrEhAKCGFueXdoZXJlGAQgASgIEjcKB3ZvbHVtZXMYBSADKAsyJi5ibGl4YXJkLnYxLkJhY2t1cFJlc3RvcmUuVm9sdW1lc0VudHJ5Eg4KBnJpZ2h0cxgGIAMoCRIXCg9iZXNpZGVfb3JpZ2luYWwYByABKAgSJwoGcGFzc2VkGAggASgLMhcuYmxpeGFyZC52MS5CYWNrdXBDaGVjaxIOCgZncmFudHMYCSADKAkSLAoIcmVwbGFjZWQYCiADKAsyGi5ibGl4YXJkLnYxLlJlcGxhY2VkVm9sdW1lEg8KB2NoYW5nZXMYCyADKAkSDwoHbm9kZV9pZBgMIAEoCRITCgtpc19jb21wbGV0ZRgNIAEoCBIXCg9tYXlfYmVfY29tcGxldGUYDiABKAgSNwoHc2VjcmV0cxgPIAMoCzImLmJsaXhhcmQudjEuQmFja3VwUmVzdG9yZS5TZWNyZXRzRW50cnkSGAoQcmVwbGFjZWRfc2VjcmV0cxgQIAMoCRIUCgxrZXB0X3NlY3JldHMYESADKAkaLgoMVm9sdW1lc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaLgoMU2VjcmV0c0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiTgoOUmVwbGFjZWRWb2x1bWUSCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRIQCghuZXdfbmFtZRgDIAEoCRIQCghoYXNfZGF0YRgEIAEoCCJYChNDcmVhdGVCYWNrdXBSZXF1ZXN0EgoKAnZtGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEg4KBnRhcmdldBgEIAEoCSKPAQoSTGlzdEJhY2t1cHNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoDRISCgpwYWdlX3Rva2VuGAIgASgJEg8KB3Byb2plY3QYAyABKAkSFAoMYWxsX3Byb2plY3RzGAQgASgIEg4KBnRhcmdldBgFIAEoCRIKCgJ2bRgGIAEoCRIPCgdyZWZyZXNoGAcgASgIImUKE0xpc3RCYWNrdXBzUmVzcG9uc2USIwoHYmFja3VwcxgBIAMoCzISLmJsaXhhcmQudjEuQmFja3VwEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRIQCghwcm9ibGVtcxgDIAMoCSJZCg9CYWNrdXBSZWZlcmVuY2USDAoEbmFtZRgBIAEoCRIOCgZ0YXJnZXQYAiABKAkSKAoEdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiUAoQR2V0QmFja3VwUmVxdWVzdBIrCgZiYWNrdXAYASABKAsyGy5ibGl4YXJkLnYxLkJhY2t1cFJlZmVyZW5jZRIPCgdwcm9qZWN0GAIgASgJIsEDChRSZXN0b3JlQmFja3VwUmVxdWVzdBIrCgZiYWNrdXAYASABKAsyGy5ibGl4YXJkLnYxLkJhY2t1cFJlZmVyZW5jZRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRIMCgRuYW1lGAQgASgJEg8KB3N0b3BwZWQYBSABKAgSJgoHbmV0d29yaxgGIAEoCzIVLmJsaXhhcmQudjEuVm1OZXR3b3JrEhAKCGFueXdoZXJlGAcgASgIEg4KBnZvbHVtZRgIIAEoCRJHCgx2b2x1bWVfbmFtZXMYCSADKAsyMS5ibGl4YXJkLnYxLlJlc3RvcmVCYWNrdXBSZXF1ZXN0LlZvbHVtZU5hbWVzRW50cnkSFwoPcmVwbGFjZV92b2x1bWVzGAogASgIEhcKD3JlcGxhY2Vfc2VjcmV0cxgLIAEoCBIWCg5zb3VyY2VfcHJvamVjdBgMIAEoCRIUCgxrZXB0X3NlY3JldHMYDSADKAkSDwoHcHJldmlldxgOIAEoCBoyChBWb2x1bWVOYW1lc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEipQEKEkZpbGxWb2x1bWVzUmVxdWVzdBIPCgdwcm9qZWN0GAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCRIpCgd2b2x1bWVzGAMgAygLMhguYmxpeGFyZC52MS5Wb2x1bWVCYWNrdXASFgoOc291cmNlX3Byb2plY3QYBCABKAkSFAoMa2VwdF9zZWNyZXRzGAUgAygJEg8KB3ByZXZpZXcYBiABKAgiSwoMVm9sdW1lQmFja3VwEg4KBnZvbHVtZRgBIAEoCRIrCgZiYWNrdXAYAiABKAsyGy5ibGl4YXJkLnYxLkJhY2t1cFJlZmVyZW5jZSJ3ChNWZXJpZnlCYWNrdXBSZXF1ZXN0EisKBmJhY2t1cBgBIAEoCzIbLmJsaXhhcmQudjEuQmFja3VwUmVmZXJlbmNlEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEgwKBGJvb3QYBCABKAgiWgoTRGVsZXRlQmFja3VwUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEg4KBnRhcmdldBgEIAEoCSJKChNQcnVuZUJhY2t1cHNSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkiOQoYQ2xlYXJCYWNrdXBUYXJnZXRSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCSIvChlDbGVhckJhY2t1cFRhcmdldFJlc3BvbnNlEhIKCmlzX3JlbW92ZWQYASABKAgicQoVTGlzdEJhY2t1cEpvYnNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoDRISCgpwYWdlX3Rva2VuGAIgASgJEg8KB3Byb2plY3QYAyABKAkSFAoMYWxsX3Byb2plY3RzGAQgASgIEgoKAnZtGAUgASgJIlYKFkxpc3RCYWNrdXBKb2JzUmVzcG9uc2USIwoEam9icxgBIAMoCzIVLmJsaXhhcmQudjEuQmFja3VwSm9iEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSI2ChVXYXRjaEJhY2t1cEpvYlJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJIk0KFkNhbmNlbEJhY2t1cEpvYlJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCSI9Cg9FeHBvcnRWbVJlcXVlc3QSCgoCdm0YASABKAkSDwoHcHJvamVjdBgCIAEoCRINCgVkaXNrcxgDIAMoCSJXChBFeHBvcnRWbVJlc3BvbnNlEigKBGRpc2sYASABKAsyGC5ibGl4YXJkLnYxLkV4cG9ydGVkRGlza0gAEg4KBGRhdGEYAiABKAxIAEIJCgdtZXNzYWdlIjAKDEV4cG9ydGVkRGlzaxIMCgRuYW1lGAEgASgJEhIKCnNpemVfYnl0ZXMYAiABKAQqqwEKDkJhY2t1cEpvYlN0YXRlEiAKHEJBQ0tVUF9KT0JfU1RBVEVfVU5TUEVDSUZJRUQQABIcChhCQUNLVVBfSk9CX1NUQVRFX1dBSVRJTkcQARIcChhCQUNLVVBfSk9CX1NUQVRFX1JVTk5JTkcQAhIeChpCQUNLVVBfSk9CX1NUQVRFX1NVQ0NFRURFRBADEhsKF0JBQ0tVUF9KT0JfU1RBVEVfRkFJTEVEEAQy8ggKDUJhY2t1cFNlcnZpY2USUAoMQ3JlYXRlQmFja3VwEh8uYmxpeGFyZC52MS5DcmVhdGVCYWNrdXBSZXF1ZXN0GhUuYmxpeGFyZC52MS5CYWNrdXBKb2IiCPrKGAQIAxABElYKC0xpc3RCYWNrdXBzEh4uYmxpeGFyZC52MS5MaXN0QmFja3Vwc1JlcXVlc3QaHy5ibGl4YXJkLnYxLkxpc3RCYWNrdXBzUmVzcG9uc2UiBvrKGAIIAhJFCglHZXRCYWNrdXASHC5ibGl4YXJkLnYxLkdldEJhY2t1cFJlcXVlc3QaEi5ibGl4YXJkLnYxLkJhY2t1cCIG+soYAggCElQKDVJlc3RvcmVCYWNrdXASIC5ibGl4YXJkLnYxLlJlc3RvcmVCYWNrdXBSZXF1ZXN0GhUuYmxpeGFyZC52MS5CYWNrdXBKb2IiCvrKGAYIAxABIAESUAoLRmlsbFZvbHVtZXMSHi5ibGl4YXJkLnYxLkZpbGxWb2x1bWVzUmVxdWVzdBoVLmJsaXhhcmQudjEuQmFja3VwSm9iIgr6yhgGCAMQASABElIKDFZlcmlmeUJhY2t1cBIfLmJsaXhhcmQudjEuVmVyaWZ5QmFja3VwUmVxdWVzdBoVLmJsaXhhcmQudjEuQmFja3VwSm9iIgr6yhgGCAMQASABElIKDERlbGV0ZUJhY2t1cBIfLmJsaXhhcmQudjEuRGVsZXRlQmFja3VwUmVxdWVzdBoVLmJsaXhhcmQudjEuQmFja3VwSm9iIgr6yhgGCAMQASABElAKDFBydW5lQmFja3VwcxIfLmJsaXhhcmQudjEuUHJ1bmVCYWNrdXBzUmVxdWVzdBoVLmJsaXhhcmQudjEuQmFja3VwSm9iIgj6yhgECAMQARJsChFDbGVhckJhY2t1cFRhcmdldBIkLmJsaXhhcmQudjEuQ2xlYXJCYWNrdXBUYXJnZXRSZXF1ZXN0GiUuYmxpeGFyZC52MS5DbGVhckJhY2t1cFRhcmdldFJlc3BvbnNlIgr6yhgGCAQQASABEl8KDkxpc3RCYWNrdXBKb2JzEiEuYmxpeGFyZC52MS5MaXN0QmFja3VwSm9ic1JlcXVlc3QaIi5ibGl4YXJkLnYxLkxpc3RCYWNrdXBKb2JzUmVzcG9uc2UiBvrKGAIIAhJUCg5XYXRjaEJhY2t1cEpvYhIhLmJsaXhhcmQudjEuV2F0Y2hCYWNrdXBKb2JSZXF1ZXN0GhUuYmxpeGFyZC52MS5CYWNrdXBKb2IiBvrKGAIIAjABElYKD0NhbmNlbEJhY2t1cEpvYhIiLmJsaXhhcmQudjEuQ2FuY2VsQmFja3VwSm9iUmVxdWVzdBoVLmJsaXhhcmQudjEuQmFja3VwSm9iIgj6yhgECAMQARJRCghFeHBvcnRWbRIbLmJsaXhhcmQudjEuRXhwb3J0Vm1SZXF1ZXN0GhwuYmxpeGFyZC52MS5FeHBvcnRWbVJlc3BvbnNlIgj6yhgECAMQATABYgZwcm90bzM", [file_blixard_v1_common, file_blixard_v1_method_rules, file_blixard_v1_object, file_blixard_v1_vm, file_google_protobuf_timestamp]);
+  fileDesc("ChdibGl4YXJkL3YxL2JhY2t1cC5wcm90bxIKYmxpeGFyZC52MSLQAwoGQmFja3VwEgoKAmlkGAEgASgJEg8KB3Byb2plY3QYAiABKAkSDgoGdGFyZ2V0GAMgASgJEhEKCXRhcmdldF9pZBgEIAEoCRIKCgJ2bRgFIAEoCRINCgV2bV9pZBgGIAEoCRIoCgR0aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZwb2xpY3kYCCABKAkSEgoKc2l6ZV9ieXRlcxgJIAEoBBIUCgxzdG9yZWRfYnl0ZXMYCiABKAQSDQoFZ3Vlc3QYCyABKAkSKwoKZGF0YV9jaGVjaxgMIAEoCzIXLmJsaXhhcmQudjEuQmFja3VwQ2hlY2sSKwoKYm9vdF9jaGVjaxgNIAEoCzIXLmJsaXhhcmQudjEuQmFja3VwQ2hlY2sSDwoHZm9yZWlnbhgOIAEoCBIZChFvcmlnaW5fY2x1c3Rlcl9pZBgPIAEoCRIWCg5vcmlnaW5fcHJvamVjdBgQIAEoCRIlCgVkaXNrcxgRIAMoCzIWLmJsaXhhcmQudjEuQmFja3VwRGlzaxIQCghzZXF1ZW5jZRgSIAEoBBIRCglwb2xpY3lfaWQYEyABKAkSDgoGc2VyaWVzGBQgASgJIi4KCkJhY2t1cERpc2sSDAoEbmFtZRgBIAEoCRISCgpzaXplX2J5dGVzGAIgASgEIjAKDVJlcXVlc3RlZERpc2sSDAoEbmFtZRgBIAEoCRIRCgl2b2x1bWVfaWQYAiABKAkivwUKCUJhY2t1cEpvYhIKCgJpZBgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEgwKBGtpbmQYAyABKAkSDgoGdGFyZ2V0GAQgASgJEhEKCXRhcmdldF9pZBgFIAEoCRIKCgJ2bRgGIAEoCRINCgV2bV9pZBgHIAEoCRIRCgliYWNrdXBfaWQYCCABKAkSDgoGcG9saWN5GAkgASgJEiMKB2NyZWF0ZWQYCiABKAsyEi5ibGl4YXJkLnYxLkNoYW5nZRIpCgVzdGF0ZRgLIAEoDjIaLmJsaXhhcmQudjEuQmFja3VwSm9iU3RhdGUSDwoHbWVzc2FnZRgMIAEoCRISCgpkb25lX2J5dGVzGA0gASgEEhMKC3RvdGFsX2J5dGVzGA4gASgEEg8KB25vZGVfaWQYDyABKAkSEAoIYXR0ZW1wdHMYECABKA0SLgoKc3RhcnRfdGltZRgRIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLAoIZW5kX3RpbWUYEiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEioKB2ZhaWx1cmUYEyABKAsyGS5ibGl4YXJkLnYxLkJhY2t1cEZhaWx1cmUSKgoHcmVzdG9yZRgUIAEoCzIZLmJsaXhhcmQudjEuQmFja3VwUmVzdG9yZRIoCgVkaXNrcxgVIAMoCzIZLmJsaXhhcmQudjEuUmVxdWVzdGVkRGlzaxIQCghzZXF1ZW5jZRgWIAEoBBIRCglwb2xpY3lfaWQYFyABKAkSDgoGc2VyaWVzGBggASgJEhYKDnNvdXJjZV9wcm9qZWN0GBkgASgJEiQKBGZpbGwYGiABKAsyFi5ibGl4YXJkLnYxLkJhY2t1cEZpbGwSJgoFc2NydWIYRiABKAsyFy5ibGl4YXJkLnYxLkJhY2t1cFNjcnViIi4KC0JhY2t1cFNjcnViEgsKA2RheRgBIAEoDRISCgppc19yZWNoZWNrGAIgASgIItoBCgpCYWNrdXBGaWxsEikKB3ZvbHVtZXMYASADKAsyGC5ibGl4YXJkLnYxLkZpbGxlZFZvbHVtZRIjCgV1c2VycxgCIAMoCzIULmJsaXhhcmQudjEuRmlsbFVzZXISFAoMa2VwdF9zZWNyZXRzGAMgAygJEhgKEHJlcGxhY2VkX3NlY3JldHMYBCADKAkSDgoGcmlnaHRzGAUgAygJEhUKDXN0b3BwZWRfY291bnQYBiABKA0SEwoLaXNfc3RhcnRpbmcYByABKAgSEAoIcHJvYmxlbXMYCCADKAkiXwoMRmlsbGVkVm9sdW1lEgwKBG5hbWUYASABKAkSEQoJYmFja3VwX2lkGAIgASgJEg4KBnRhcmdldBgDIAEoCRIOCgZqb2JfaWQYBCABKAkSDgoGcmVzdWx0GAUgASgJIv4BCghGaWxsVXNlchIMCgRraW5kGAEgASgJEgoKAmlkGAIgASgJEgwKBG5hbWUYAyABKAkSDgoGbW91bnRzGAQgAygJEhMKC3dhc19zdG9wcGVkGAUgASgIEhQKDG1lbWJlcl9jb3VudBgGIAEoDRISCgVjb3VudBgHIAEoDUgAiAEBEgsKA21pbhgIIAEoDRILCgNtYXgYCSABKA0SEgoKY3B1X3RhcmdldBgKIAEoDRIWCg5yZXF1ZXN0X3RhcmdldBgLIAEoDRIrCghwcm9ncmFtcxhGIAMoCzIZLmJsaXhhcmQudjEuUHJvZ3JhbU1vdW50c0IICgZfY291bnQiLQoNUHJvZ3JhbU1vdW50cxIMCgRuYW1lGAEgASgJEg4KBm1vdW50cxgCIAMoCSJJCg1CYWNrdXBGYWlsdXJlEg8KB21lc3NhZ2UYASABKAkSJwoGZGV0YWlsGAIgASgLMhcuYmxpeGFyZC52MS5FcnJvckRldGFpbCLKBAoNQmFja3VwUmVzdG9yZRIMCgRuYW1lGAEgASgJEg8KB3N0b3BwZWQYAiABKAgSJgoHbmV0d29yaxgDIAEoCzIVLmJsaXhhcmQudjEuVm1OZXR3b3JrEhAKCGFueXdoZXJlGAQgASgIEjcKB3ZvbHVtZXMYBSADKAsyJi5ibGl4YXJkLnYxLkJhY2t1cFJlc3RvcmUuVm9sdW1lc0VudHJ5Eg4KBnJpZ2h0cxgGIAMoCRIXCg9iZXNpZGVfb3JpZ2luYWwYByABKAgSJwoGcGFzc2VkGAggASgLMhcuYmxpeGFyZC52MS5CYWNrdXBDaGVjaxIOCgZncmFudHMYCSADKAkSLAoIcmVwbGFjZWQYCiADKAsyGi5ibGl4YXJkLnYxLlJlcGxhY2VkVm9sdW1lEg8KB2NoYW5nZXMYCyADKAkSDwoHbm9kZV9pZBgMIAEoCRITCgtpc19jb21wbGV0ZRgNIAEoCBIXCg9tYXlfYmVfY29tcGxldGUYDiABKAgSNwoHc2VjcmV0cxgPIAMoCzImLmJsaXhhcmQudjEuQmFja3VwUmVzdG9yZS5TZWNyZXRzRW50cnkSGAoQcmVwbGFjZWRfc2VjcmV0cxgQIAMoCRIUCgxrZXB0X3NlY3JldHMYESADKAkaLgoMVm9sdW1lc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaLgoMU2VjcmV0c0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiTgoOUmVwbGFjZWRWb2x1bWUSCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRIQCghuZXdfbmFtZRgDIAEoCRIQCghoYXNfZGF0YRgEIAEoCCJYChNDcmVhdGVCYWNrdXBSZXF1ZXN0EgoKAnZtGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEg4KBnRhcmdldBgEIAEoCSKPAQoSTGlzdEJhY2t1cHNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoDRISCgpwYWdlX3Rva2VuGAIgASgJEg8KB3Byb2plY3QYAyABKAkSFAoMYWxsX3Byb2plY3RzGAQgASgIEg4KBnRhcmdldBgFIAEoCRIKCgJ2bRgGIAEoCRIPCgdyZWZyZXNoGAcgASgIImUKE0xpc3RCYWNrdXBzUmVzcG9uc2USIwoHYmFja3VwcxgBIAMoCzISLmJsaXhhcmQudjEuQmFja3VwEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRIQCghwcm9ibGVtcxgDIAMoCSJZCg9CYWNrdXBSZWZlcmVuY2USDAoEbmFtZRgBIAEoCRIOCgZ0YXJnZXQYAiABKAkSKAoEdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiUAoQR2V0QmFja3VwUmVxdWVzdBIrCgZiYWNrdXAYASABKAsyGy5ibGl4YXJkLnYxLkJhY2t1cFJlZmVyZW5jZRIPCgdwcm9qZWN0GAIgASgJItcDChRSZXN0b3JlQmFja3VwUmVxdWVzdBIrCgZiYWNrdXAYASABKAsyGy5ibGl4YXJkLnYxLkJhY2t1cFJlZmVyZW5jZRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRIMCgRuYW1lGAQgASgJEg8KB3N0b3BwZWQYBSABKAgSJgoHbmV0d29yaxgGIAEoCzIVLmJsaXhhcmQudjEuVm1OZXR3b3JrEhAKCGFueXdoZXJlGAcgASgIEg4KBnZvbHVtZRgIIAEoCRJHCgx2b2x1bWVfbmFtZXMYCSADKAsyMS5ibGl4YXJkLnYxLlJlc3RvcmVCYWNrdXBSZXF1ZXN0LlZvbHVtZU5hbWVzRW50cnkSFwoPcmVwbGFjZV92b2x1bWVzGAogASgIEhcKD3JlcGxhY2Vfc2VjcmV0cxgLIAEoCBIWCg5zb3VyY2VfcHJvamVjdBgMIAEoCRIUCgxrZXB0X3NlY3JldHMYDSADKAkSDwoHcHJldmlldxgOIAEoCBIUCgxjb3B5X3NlY3JldHMYRiABKAgaMgoQVm9sdW1lTmFtZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIrsBChJGaWxsVm9sdW1lc1JlcXVlc3QSDwoHcHJvamVjdBgBIAEoCRIUCgxvcGVyYXRpb25faWQYAiABKAkSKQoHdm9sdW1lcxgDIAMoCzIYLmJsaXhhcmQudjEuVm9sdW1lQmFja3VwEhYKDnNvdXJjZV9wcm9qZWN0GAQgASgJEhQKDGtlcHRfc2VjcmV0cxgFIAMoCRIPCgdwcmV2aWV3GAYgASgIEhQKDGNvcHlfc2VjcmV0cxhGIAEoCCJLCgxWb2x1bWVCYWNrdXASDgoGdm9sdW1lGAEgASgJEisKBmJhY2t1cBgCIAEoCzIbLmJsaXhhcmQudjEuQmFja3VwUmVmZXJlbmNlIncKE1ZlcmlmeUJhY2t1cFJlcXVlc3QSKwoGYmFja3VwGAEgASgLMhsuYmxpeGFyZC52MS5CYWNrdXBSZWZlcmVuY2USDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSDAoEYm9vdBgEIAEoCCJaChNEZWxldGVCYWNrdXBSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSDgoGdGFyZ2V0GAQgASgJIkoKE1BydW5lQmFja3Vwc1JlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCSI5ChhDbGVhckJhY2t1cFRhcmdldFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJIi8KGUNsZWFyQmFja3VwVGFyZ2V0UmVzcG9uc2USEgoKaXNfcmVtb3ZlZBgBIAEoCCJxChVMaXN0QmFja3VwSm9ic1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgNEhIKCnBhZ2VfdG9rZW4YAiABKAkSDwoHcHJvamVjdBgDIAEoCRIUCgxhbGxfcHJvamVjdHMYBCABKAgSCgoCdm0YBSABKAkiVgoWTGlzdEJhY2t1cEpvYnNSZXNwb25zZRIjCgRqb2JzGAEgAygLMhUuYmxpeGFyZC52MS5CYWNrdXBKb2ISFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIjYKFVdhdGNoQmFja3VwSm9iUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkiTQoWQ2FuY2VsQmFja3VwSm9iUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJIj0KD0V4cG9ydFZtUmVxdWVzdBIKCgJ2bRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEg0KBWRpc2tzGAMgAygJIlcKEEV4cG9ydFZtUmVzcG9uc2USKAoEZGlzaxgBIAEoCzIYLmJsaXhhcmQudjEuRXhwb3J0ZWREaXNrSAASDgoEZGF0YRgCIAEoDEgAQgkKB21lc3NhZ2UiMAoMRXhwb3J0ZWREaXNrEgwKBG5hbWUYASABKAkSEgoKc2l6ZV9ieXRlcxgCIAEoBCqrAQoOQmFja3VwSm9iU3RhdGUSIAocQkFDS1VQX0pPQl9TVEFURV9VTlNQRUNJRklFRBAAEhwKGEJBQ0tVUF9KT0JfU1RBVEVfV0FJVElORxABEhwKGEJBQ0tVUF9KT0JfU1RBVEVfUlVOTklORxACEh4KGkJBQ0tVUF9KT0JfU1RBVEVfU1VDQ0VFREVEEAMSGwoXQkFDS1VQX0pPQl9TVEFURV9GQUlMRUQQBDLyCAoNQmFja3VwU2VydmljZRJQCgxDcmVhdGVCYWNrdXASHy5ibGl4YXJkLnYxLkNyZWF0ZUJhY2t1cFJlcXVlc3QaFS5ibGl4YXJkLnYxLkJhY2t1cEpvYiII+soYBAgDEAESVgoLTGlzdEJhY2t1cHMSHi5ibGl4YXJkLnYxLkxpc3RCYWNrdXBzUmVxdWVzdBofLmJsaXhhcmQudjEuTGlzdEJhY2t1cHNSZXNwb25zZSIG+soYAggCEkUKCUdldEJhY2t1cBIcLmJsaXhhcmQudjEuR2V0QmFja3VwUmVxdWVzdBoSLmJsaXhhcmQudjEuQmFja3VwIgb6yhgCCAISVAoNUmVzdG9yZUJhY2t1cBIgLmJsaXhhcmQudjEuUmVzdG9yZUJhY2t1cFJlcXVlc3QaFS5ibGl4YXJkLnYxLkJhY2t1cEpvYiIK+soYBggDEAEgARJQCgtGaWxsVm9sdW1lcxIeLmJsaXhhcmQudjEuRmlsbFZvbHVtZXNSZXF1ZXN0GhUuYmxpeGFyZC52MS5CYWNrdXBKb2IiCvrKGAYIAxABIAESUgoMVmVyaWZ5QmFja3VwEh8uYmxpeGFyZC52MS5WZXJpZnlCYWNrdXBSZXF1ZXN0GhUuYmxpeGFyZC52MS5CYWNrdXBKb2IiCvrKGAYIAxABIAESUgoMRGVsZXRlQmFja3VwEh8uYmxpeGFyZC52MS5EZWxldGVCYWNrdXBSZXF1ZXN0GhUuYmxpeGFyZC52MS5CYWNrdXBKb2IiCvrKGAYIAxABIAESUAoMUHJ1bmVCYWNrdXBzEh8uYmxpeGFyZC52MS5QcnVuZUJhY2t1cHNSZXF1ZXN0GhUuYmxpeGFyZC52MS5CYWNrdXBKb2IiCPrKGAQIAxABEmwKEUNsZWFyQmFja3VwVGFyZ2V0EiQuYmxpeGFyZC52MS5DbGVhckJhY2t1cFRhcmdldFJlcXVlc3QaJS5ibGl4YXJkLnYxLkNsZWFyQmFja3VwVGFyZ2V0UmVzcG9uc2UiCvrKGAYIBBABIAESXwoOTGlzdEJhY2t1cEpvYnMSIS5ibGl4YXJkLnYxLkxpc3RCYWNrdXBKb2JzUmVxdWVzdBoiLmJsaXhhcmQudjEuTGlzdEJhY2t1cEpvYnNSZXNwb25zZSIG+soYAggCElQKDldhdGNoQmFja3VwSm9iEiEuYmxpeGFyZC52MS5XYXRjaEJhY2t1cEpvYlJlcXVlc3QaFS5ibGl4YXJkLnYxLkJhY2t1cEpvYiIG+soYAggCMAESVgoPQ2FuY2VsQmFja3VwSm9iEiIuYmxpeGFyZC52MS5DYW5jZWxCYWNrdXBKb2JSZXF1ZXN0GhUuYmxpeGFyZC52MS5CYWNrdXBKb2IiCPrKGAQIAxABElEKCEV4cG9ydFZtEhsuYmxpeGFyZC52MS5FeHBvcnRWbVJlcXVlc3QaHC5ibGl4YXJkLnYxLkV4cG9ydFZtUmVzcG9uc2UiCPrKGAQIAxABMAFiBnByb3RvMw", [file_blixard_v1_common, file_blixard_v1_method_rules, file_blixard_v1_object, file_blixard_v1_vm, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Backup
@@ -87,14 +87,14 @@ export type Backup = Message<"blixard.v1.Backup"> & {
 
   /**
    * "stopped", "frozen" (its file systems were), or "running" (they are as after a power failure).
-   * It is "none" in the backup of a detached volume.
+   * It is "none" in the backup of a single volume.
    *
    * @generated from field: string guest = 11;
    */
   guest: string;
 
   /**
-   * The last time that all its data was read.
+   * The last time that all its data was read, or that a scrub found damage in it.
    *
    * @generated from field: blixard.v1.BackupCheck data_check = 12;
    */
@@ -226,7 +226,8 @@ export type BackupJob = Message<"blixard.v1.BackupJob"> & {
   project: string;
 
   /**
-   * "backup", "restore", "fill", "verify" (reads all data), "test" (boots a copy), "delete" or "prune".
+   * "backup", "restore", "fill", "verify" (reads all data of a backup), "test" (boots a copy), "delete", "prune", or
+   * "scrub" (reads a share of the data of a target).
    *
    * @generated from field: string kind = 3;
    */
@@ -243,7 +244,7 @@ export type BackupJob = Message<"blixard.v1.BackupJob"> & {
   targetId: string;
 
   /**
-   * The VM or the detached volume that is or was backed up.
+   * The VM or the volume that is or was backed up.
    *
    * @generated from field: string vm = 6;
    */
@@ -376,6 +377,13 @@ export type BackupJob = Message<"blixard.v1.BackupJob"> & {
    * @generated from field: blixard.v1.BackupFill fill = 26;
    */
   fill?: BackupFill | undefined;
+
+  /**
+   * Only jobs of the kind "scrub" have this.
+   *
+   * @generated from field: blixard.v1.BackupScrub scrub = 70;
+   */
+  scrub?: BackupScrub | undefined;
 };
 
 /**
@@ -384,6 +392,34 @@ export type BackupJob = Message<"blixard.v1.BackupJob"> & {
  */
 export const BackupJobSchema: GenMessage<BackupJob> = /*@__PURE__*/
   messageDesc(file_blixard_v1_backup, 3);
+
+/**
+ * Each day has a share of a target's data. The newest scrub of a target says how far the cluster has got.
+ *
+ * @generated from message blixard.v1.BackupScrub
+ */
+export type BackupScrub = Message<"blixard.v1.BackupScrub"> & {
+  /**
+   * The first day whose share had not been read before this job, counted from 1970-01-01 in UTC.
+   *
+   * @generated from field: uint32 day = 1;
+   */
+  day: number;
+
+  /**
+   * The job leaves that share out, and only looks at the damage that is known.
+   *
+   * @generated from field: bool is_recheck = 2;
+   */
+  isRecheck: boolean;
+};
+
+/**
+ * Describes the message blixard.v1.BackupScrub.
+ * Use `create(BackupScrubSchema)` to create a new message.
+ */
+export const BackupScrubSchema: GenMessage<BackupScrub> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_backup, 4);
 
 /**
  * @generated from message blixard.v1.BackupFill
@@ -451,7 +487,7 @@ export type BackupFill = Message<"blixard.v1.BackupFill"> & {
  * Use `create(BackupFillSchema)` to create a new message.
  */
 export const BackupFillSchema: GenMessage<BackupFill> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 4);
+  messageDesc(file_blixard_v1_backup, 5);
 
 /**
  * @generated from message blixard.v1.FilledVolume
@@ -492,7 +528,7 @@ export type FilledVolume = Message<"blixard.v1.FilledVolume"> & {
  * Use `create(FilledVolumeSchema)` to create a new message.
  */
 export const FilledVolumeSchema: GenMessage<FilledVolume> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 5);
+  messageDesc(file_blixard_v1_backup, 6);
 
 /**
  * A VM or a group as it was before a fill.
@@ -564,6 +600,13 @@ export type FillUser = Message<"blixard.v1.FillUser"> & {
    * @generated from field: uint32 request_target = 11;
    */
   requestTarget: number;
+
+  /**
+   * These further programs of a VM name a filled volume.
+   *
+   * @generated from field: repeated blixard.v1.ProgramMounts programs = 70;
+   */
+  programs: ProgramMounts[];
 };
 
 /**
@@ -571,7 +614,31 @@ export type FillUser = Message<"blixard.v1.FillUser"> & {
  * Use `create(FillUserSchema)` to create a new message.
  */
 export const FillUserSchema: GenMessage<FillUser> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 6);
+  messageDesc(file_blixard_v1_backup, 7);
+
+/**
+ * @generated from message blixard.v1.ProgramMounts
+ */
+export type ProgramMounts = Message<"blixard.v1.ProgramMounts"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * All that the program mounts, as NAME or NAME:PATH.
+   *
+   * @generated from field: repeated string mounts = 2;
+   */
+  mounts: string[];
+};
+
+/**
+ * Describes the message blixard.v1.ProgramMounts.
+ * Use `create(ProgramMountsSchema)` to create a new message.
+ */
+export const ProgramMountsSchema: GenMessage<ProgramMounts> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_backup, 8);
 
 /**
  * @generated from message blixard.v1.BackupFailure
@@ -593,7 +660,7 @@ export type BackupFailure = Message<"blixard.v1.BackupFailure"> & {
  * Use `create(BackupFailureSchema)` to create a new message.
  */
 export const BackupFailureSchema: GenMessage<BackupFailure> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 7);
+  messageDesc(file_blixard_v1_backup, 9);
 
 /**
  * @generated from message blixard.v1.BackupRestore
@@ -722,7 +789,7 @@ export type BackupRestore = Message<"blixard.v1.BackupRestore"> & {
  * Use `create(BackupRestoreSchema)` to create a new message.
  */
 export const BackupRestoreSchema: GenMessage<BackupRestore> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 8);
+  messageDesc(file_blixard_v1_backup, 10);
 
 /**
  * It makes way by taking another name. It is deleted when the restore is complete, and gets its name back otherwise.
@@ -756,7 +823,7 @@ export type ReplacedVolume = Message<"blixard.v1.ReplacedVolume"> & {
  * Use `create(ReplacedVolumeSchema)` to create a new message.
  */
 export const ReplacedVolumeSchema: GenMessage<ReplacedVolume> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 9);
+  messageDesc(file_blixard_v1_backup, 11);
 
 /**
  * @generated from message blixard.v1.CreateBackupRequest
@@ -792,7 +859,7 @@ export type CreateBackupRequest = Message<"blixard.v1.CreateBackupRequest"> & {
  * Use `create(CreateBackupRequestSchema)` to create a new message.
  */
 export const CreateBackupRequestSchema: GenMessage<CreateBackupRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 10);
+  messageDesc(file_blixard_v1_backup, 12);
 
 /**
  * @generated from message blixard.v1.ListBackupsRequest
@@ -847,7 +914,7 @@ export type ListBackupsRequest = Message<"blixard.v1.ListBackupsRequest"> & {
  * Use `create(ListBackupsRequestSchema)` to create a new message.
  */
 export const ListBackupsRequestSchema: GenMessage<ListBackupsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 11);
+  messageDesc(file_blixard_v1_backup, 13);
 
 /**
  * @generated from message blixard.v1.ListBackupsResponse
@@ -877,7 +944,7 @@ export type ListBackupsResponse = Message<"blixard.v1.ListBackupsResponse"> & {
  * Use `create(ListBackupsResponseSchema)` to create a new message.
  */
 export const ListBackupsResponseSchema: GenMessage<ListBackupsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 12);
+  messageDesc(file_blixard_v1_backup, 14);
 
 /**
  * Names one backup.
@@ -912,7 +979,7 @@ export type BackupReference = Message<"blixard.v1.BackupReference"> & {
  * Use `create(BackupReferenceSchema)` to create a new message.
  */
 export const BackupReferenceSchema: GenMessage<BackupReference> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 13);
+  messageDesc(file_blixard_v1_backup, 15);
 
 /**
  * @generated from message blixard.v1.GetBackupRequest
@@ -934,7 +1001,7 @@ export type GetBackupRequest = Message<"blixard.v1.GetBackupRequest"> & {
  * Use `create(GetBackupRequestSchema)` to create a new message.
  */
 export const GetBackupRequestSchema: GenMessage<GetBackupRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 14);
+  messageDesc(file_blixard_v1_backup, 16);
 
 /**
  * @generated from message blixard.v1.RestoreBackupRequest
@@ -1031,6 +1098,13 @@ export type RestoreBackupRequest = Message<"blixard.v1.RestoreBackupRequest"> & 
    * @generated from field: bool preview = 14;
    */
   preview: boolean;
+
+  /**
+   * Secrets of `source_project` may be copied to `project`. Without this, a request that would copy one is refused.
+   *
+   * @generated from field: bool copy_secrets = 70;
+   */
+  copySecrets: boolean;
 };
 
 /**
@@ -1038,7 +1112,7 @@ export type RestoreBackupRequest = Message<"blixard.v1.RestoreBackupRequest"> & 
  * Use `create(RestoreBackupRequestSchema)` to create a new message.
  */
 export const RestoreBackupRequestSchema: GenMessage<RestoreBackupRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 15);
+  messageDesc(file_blixard_v1_backup, 17);
 
 /**
  * @generated from message blixard.v1.FillVolumesRequest
@@ -1081,6 +1155,13 @@ export type FillVolumesRequest = Message<"blixard.v1.FillVolumesRequest"> & {
    * @generated from field: bool preview = 6;
    */
   preview: boolean;
+
+  /**
+   * This has the same meaning as in RestoreBackupRequest.
+   *
+   * @generated from field: bool copy_secrets = 70;
+   */
+  copySecrets: boolean;
 };
 
 /**
@@ -1088,7 +1169,7 @@ export type FillVolumesRequest = Message<"blixard.v1.FillVolumesRequest"> & {
  * Use `create(FillVolumesRequestSchema)` to create a new message.
  */
 export const FillVolumesRequestSchema: GenMessage<FillVolumesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 16);
+  messageDesc(file_blixard_v1_backup, 18);
 
 /**
  * @generated from message blixard.v1.VolumeBackup
@@ -1114,7 +1195,7 @@ export type VolumeBackup = Message<"blixard.v1.VolumeBackup"> & {
  * Use `create(VolumeBackupSchema)` to create a new message.
  */
 export const VolumeBackupSchema: GenMessage<VolumeBackup> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 17);
+  messageDesc(file_blixard_v1_backup, 19);
 
 /**
  * @generated from message blixard.v1.VerifyBackupRequest
@@ -1148,7 +1229,7 @@ export type VerifyBackupRequest = Message<"blixard.v1.VerifyBackupRequest"> & {
  * Use `create(VerifyBackupRequestSchema)` to create a new message.
  */
 export const VerifyBackupRequestSchema: GenMessage<VerifyBackupRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 18);
+  messageDesc(file_blixard_v1_backup, 20);
 
 /**
  * @generated from message blixard.v1.DeleteBackupRequest
@@ -1184,7 +1265,7 @@ export type DeleteBackupRequest = Message<"blixard.v1.DeleteBackupRequest"> & {
  * Use `create(DeleteBackupRequestSchema)` to create a new message.
  */
 export const DeleteBackupRequestSchema: GenMessage<DeleteBackupRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 19);
+  messageDesc(file_blixard_v1_backup, 21);
 
 /**
  * @generated from message blixard.v1.PruneBackupsRequest
@@ -1213,7 +1294,7 @@ export type PruneBackupsRequest = Message<"blixard.v1.PruneBackupsRequest"> & {
  * Use `create(PruneBackupsRequestSchema)` to create a new message.
  */
 export const PruneBackupsRequestSchema: GenMessage<PruneBackupsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 20);
+  messageDesc(file_blixard_v1_backup, 22);
 
 /**
  * @generated from message blixard.v1.ClearBackupTargetRequest
@@ -1237,7 +1318,7 @@ export type ClearBackupTargetRequest = Message<"blixard.v1.ClearBackupTargetRequ
  * Use `create(ClearBackupTargetRequestSchema)` to create a new message.
  */
 export const ClearBackupTargetRequestSchema: GenMessage<ClearBackupTargetRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 21);
+  messageDesc(file_blixard_v1_backup, 23);
 
 /**
  * @generated from message blixard.v1.ClearBackupTargetResponse
@@ -1256,7 +1337,7 @@ export type ClearBackupTargetResponse = Message<"blixard.v1.ClearBackupTargetRes
  * Use `create(ClearBackupTargetResponseSchema)` to create a new message.
  */
 export const ClearBackupTargetResponseSchema: GenMessage<ClearBackupTargetResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 22);
+  messageDesc(file_blixard_v1_backup, 24);
 
 /**
  * @generated from message blixard.v1.ListBackupJobsRequest
@@ -1297,7 +1378,7 @@ export type ListBackupJobsRequest = Message<"blixard.v1.ListBackupJobsRequest"> 
  * Use `create(ListBackupJobsRequestSchema)` to create a new message.
  */
 export const ListBackupJobsRequestSchema: GenMessage<ListBackupJobsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 23);
+  messageDesc(file_blixard_v1_backup, 25);
 
 /**
  * @generated from message blixard.v1.ListBackupJobsResponse
@@ -1319,7 +1400,7 @@ export type ListBackupJobsResponse = Message<"blixard.v1.ListBackupJobsResponse"
  * Use `create(ListBackupJobsResponseSchema)` to create a new message.
  */
 export const ListBackupJobsResponseSchema: GenMessage<ListBackupJobsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 24);
+  messageDesc(file_blixard_v1_backup, 26);
 
 /**
  * @generated from message blixard.v1.WatchBackupJobRequest
@@ -1343,7 +1424,7 @@ export type WatchBackupJobRequest = Message<"blixard.v1.WatchBackupJobRequest"> 
  * Use `create(WatchBackupJobRequestSchema)` to create a new message.
  */
 export const WatchBackupJobRequestSchema: GenMessage<WatchBackupJobRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 25);
+  messageDesc(file_blixard_v1_backup, 27);
 
 /**
  * @generated from message blixard.v1.CancelBackupJobRequest
@@ -1372,7 +1453,7 @@ export type CancelBackupJobRequest = Message<"blixard.v1.CancelBackupJobRequest"
  * Use `create(CancelBackupJobRequestSchema)` to create a new message.
  */
 export const CancelBackupJobRequestSchema: GenMessage<CancelBackupJobRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 26);
+  messageDesc(file_blixard_v1_backup, 28);
 
 /**
  * @generated from message blixard.v1.ExportVmRequest
@@ -1403,7 +1484,7 @@ export type ExportVmRequest = Message<"blixard.v1.ExportVmRequest"> & {
  * Use `create(ExportVmRequestSchema)` to create a new message.
  */
 export const ExportVmRequestSchema: GenMessage<ExportVmRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 27);
+  messageDesc(file_blixard_v1_backup, 29);
 
 /**
  * Each disk is announced, and followed by its qcow2 file, which has no backing file.
@@ -1436,7 +1517,7 @@ export type ExportVmResponse = Message<"blixard.v1.ExportVmResponse"> & {
  * Use `create(ExportVmResponseSchema)` to create a new message.
  */
 export const ExportVmResponseSchema: GenMessage<ExportVmResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 28);
+  messageDesc(file_blixard_v1_backup, 30);
 
 /**
  * @generated from message blixard.v1.ExportedDisk
@@ -1460,7 +1541,7 @@ export type ExportedDisk = Message<"blixard.v1.ExportedDisk"> & {
  * Use `create(ExportedDiskSchema)` to create a new message.
  */
 export const ExportedDiskSchema: GenMessage<ExportedDisk> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 29);
+  messageDesc(file_blixard_v1_backup, 31);
 
 /**
  * @generated from enum blixard.v1.BackupJobState

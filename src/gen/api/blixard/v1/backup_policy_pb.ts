@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/backup_policy.proto.
  */
 export const file_blixard_v1_backup_policy: GenFile = /*@__PURE__*/
-  fileDesc("Ch5ibGl4YXJkL3YxL2JhY2t1cF9wb2xpY3kucHJvdG8SCmJsaXhhcmQudjEixgEKDEJhY2t1cFBvbGljeRImCghtZXRhZGF0YRgBIAEoCzIULmJsaXhhcmQudjEuTWV0YWRhdGESKgoEc3BlYxgCIAEoCzIcLmJsaXhhcmQudjEuQmFja3VwUG9saWN5U3BlYxIyCghhc3NpZ25lZBgDIAEoCzIgLmJsaXhhcmQudjEuQmFja3VwUG9saWN5QXNzaWduZWQSLgoGc3RhdHVzGAQgASgLMh4uYmxpeGFyZC52MS5CYWNrdXBQb2xpY3lTdGF0dXMi3gEKEEJhY2t1cFBvbGljeVNwZWMSDgoGc2VsZWN0GAEgAygJEg4KBnRhcmdldBgCIAEoCRIQCghzY2hlZHVsZRgDIAEoCRIRCgl0aW1lX3pvbmUYBCABKAkSEQoJa2VlcF9sYXN0GAUgASgNEhMKC2tlZXBfaG91cmx5GAYgASgNEhIKCmtlZXBfZGFpbHkYByABKA0SEwoLa2VlcF93ZWVrbHkYCCABKA0SFAoMa2VlcF9tb250aGx5GAkgASgNEg4KBnZlcmlmeRgKIAEoCRIOCgZwYXVzZWQYCyABKAgiRwoUQmFja3VwUG9saWN5QXNzaWduZWQSLwoLcmVzdW1lX3RpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIuMBChJCYWNrdXBQb2xpY3lTdGF0dXMSFgoOc2VsZWN0ZWRfY291bnQYASABKA0SFAoMZmFpbGVkX2NvdW50GAIgASgNEjEKDWxhc3RfcnVuX3RpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjEKDW5leHRfcnVuX3RpbWUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhwKFGVhcmxpZXJfYmFja3VwX2NvdW50GAUgASgNEhsKE2Z1dHVyZV9iYWNrdXBfY291bnQYBiABKA0i7gEKGUNyZWF0ZUJhY2t1cFBvbGljeVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRJBCgZsYWJlbHMYBCADKAsyMS5ibGl4YXJkLnYxLkNyZWF0ZUJhY2t1cFBvbGljeVJlcXVlc3QuTGFiZWxzRW50cnkSKgoEc3BlYxgFIAEoCzIcLmJsaXhhcmQudjEuQmFja3VwUG9saWN5U3BlYxotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIrACChlVcGRhdGVCYWNrdXBQb2xpY3lSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSQQoGbGFiZWxzGAQgAygLMjEuYmxpeGFyZC52MS5VcGRhdGVCYWNrdXBQb2xpY3lSZXF1ZXN0LkxhYmVsc0VudHJ5EioKBHNwZWMYBSABKAsyHC5ibGl4YXJkLnYxLkJhY2t1cFBvbGljeVNwZWMSFAoMcmVzZXRfZmllbGRzGAYgAygJEhYKDnJlbW92ZWRfbGFiZWxzGAcgAygJEhIKCmdlbmVyYXRpb24YCCABKA0aLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJeChpMaXN0QmFja3VwUG9saWNpZXNSZXNwb25zZRInCgVpdGVtcxgBIAMoCzIYLmJsaXhhcmQudjEuQmFja3VwUG9saWN5EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSJ4ChtXYXRjaEJhY2t1cFBvbGljaWVzUmVzcG9uc2USKwoHY2hhbmdlZBgBIAEoCzIYLmJsaXhhcmQudjEuQmFja3VwUG9saWN5SAASEQoHZGVsZXRlZBgCIAEoCUgAEhAKBnN5bmNlZBgDIAEoCEgAQgcKBWV2ZW50MtYEChNCYWNrdXBQb2xpY3lTZXJ2aWNlEl8KEkNyZWF0ZUJhY2t1cFBvbGljeRIlLmJsaXhhcmQudjEuQ3JlYXRlQmFja3VwUG9saWN5UmVxdWVzdBoYLmJsaXhhcmQudjEuQmFja3VwUG9saWN5Igj6yhgECAMQARJRCg9HZXRCYWNrdXBQb2xpY3kSHC5ibGl4YXJkLnYxLkdldE9iamVjdFJlcXVlc3QaGC5ibGl4YXJkLnYxLkJhY2t1cFBvbGljeSIG+soYAggCEmQKEkxpc3RCYWNrdXBQb2xpY2llcxIeLmJsaXhhcmQudjEuTGlzdE9iamVjdHNSZXF1ZXN0GiYuYmxpeGFyZC52MS5MaXN0QmFja3VwUG9saWNpZXNSZXNwb25zZSIG+soYAggCEmkKE1dhdGNoQmFja3VwUG9saWNpZXMSHy5ibGl4YXJkLnYxLldhdGNoT2JqZWN0c1JlcXVlc3QaJy5ibGl4YXJkLnYxLldhdGNoQmFja3VwUG9saWNpZXNSZXNwb25zZSIG+soYAggCMAESXwoSVXBkYXRlQmFja3VwUG9saWN5EiUuYmxpeGFyZC52MS5VcGRhdGVCYWNrdXBQb2xpY3lSZXF1ZXN0GhguYmxpeGFyZC52MS5CYWNrdXBQb2xpY3kiCPrKGAQIAxABElkKEkRlbGV0ZUJhY2t1cFBvbGljeRIfLmJsaXhhcmQudjEuRGVsZXRlT2JqZWN0UmVxdWVzdBoYLmJsaXhhcmQudjEuQmFja3VwUG9saWN5Igj6yhgECAMQAWIGcHJvdG8z", [file_blixard_v1_method_rules, file_blixard_v1_object, file_google_protobuf_timestamp]);
+  fileDesc("Ch5ibGl4YXJkL3YxL2JhY2t1cF9wb2xpY3kucHJvdG8SCmJsaXhhcmQudjEixgEKDEJhY2t1cFBvbGljeRImCghtZXRhZGF0YRgBIAEoCzIULmJsaXhhcmQudjEuTWV0YWRhdGESKgoEc3BlYxgCIAEoCzIcLmJsaXhhcmQudjEuQmFja3VwUG9saWN5U3BlYxIyCghhc3NpZ25lZBgDIAEoCzIgLmJsaXhhcmQudjEuQmFja3VwUG9saWN5QXNzaWduZWQSLgoGc3RhdHVzGAQgASgLMh4uYmxpeGFyZC52MS5CYWNrdXBQb2xpY3lTdGF0dXMi8AEKEEJhY2t1cFBvbGljeVNwZWMSDgoGc2VsZWN0GAEgAygJEg4KBnRhcmdldBgCIAEoCRIQCghzY2hlZHVsZRgDIAEoCRIRCgl0aW1lX3pvbmUYBCABKAkSEQoJa2VlcF9sYXN0GAUgASgNEhMKC2tlZXBfaG91cmx5GAYgASgNEhIKCmtlZXBfZGFpbHkYByABKA0SEwoLa2VlcF93ZWVrbHkYCCABKA0SFAoMa2VlcF9tb250aGx5GAkgASgNEg4KBnZlcmlmeRgKIAEoCRIOCgZwYXVzZWQYCyABKAgSEAoIbm9fc2NydWIYRiABKAgiRwoUQmFja3VwUG9saWN5QXNzaWduZWQSLwoLcmVzdW1lX3RpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIvkBChJCYWNrdXBQb2xpY3lTdGF0dXMSFgoOc2VsZWN0ZWRfY291bnQYASABKA0SFAoMZmFpbGVkX2NvdW50GAIgASgNEjEKDWxhc3RfcnVuX3RpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjEKDW5leHRfcnVuX3RpbWUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhwKFGVhcmxpZXJfYmFja3VwX2NvdW50GAUgASgNEhsKE2Z1dHVyZV9iYWNrdXBfY291bnQYBiABKA0SFAoMdm9sdW1lX2NvdW50GEYgASgNIu4BChlDcmVhdGVCYWNrdXBQb2xpY3lSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSQQoGbGFiZWxzGAQgAygLMjEuYmxpeGFyZC52MS5DcmVhdGVCYWNrdXBQb2xpY3lSZXF1ZXN0LkxhYmVsc0VudHJ5EioKBHNwZWMYBSABKAsyHC5ibGl4YXJkLnYxLkJhY2t1cFBvbGljeVNwZWMaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKwAgoZVXBkYXRlQmFja3VwUG9saWN5UmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEkEKBmxhYmVscxgEIAMoCzIxLmJsaXhhcmQudjEuVXBkYXRlQmFja3VwUG9saWN5UmVxdWVzdC5MYWJlbHNFbnRyeRIqCgRzcGVjGAUgASgLMhwuYmxpeGFyZC52MS5CYWNrdXBQb2xpY3lTcGVjEhQKDHJlc2V0X2ZpZWxkcxgGIAMoCRIWCg5yZW1vdmVkX2xhYmVscxgHIAMoCRISCgpnZW5lcmF0aW9uGAggASgNGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiXgoaTGlzdEJhY2t1cFBvbGljaWVzUmVzcG9uc2USJwoFaXRlbXMYASADKAsyGC5ibGl4YXJkLnYxLkJhY2t1cFBvbGljeRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkieAobV2F0Y2hCYWNrdXBQb2xpY2llc1Jlc3BvbnNlEisKB2NoYW5nZWQYASABKAsyGC5ibGl4YXJkLnYxLkJhY2t1cFBvbGljeUgAEhEKB2RlbGV0ZWQYAiABKAlIABIQCgZzeW5jZWQYAyABKAhIAEIHCgVldmVudDLWBAoTQmFja3VwUG9saWN5U2VydmljZRJfChJDcmVhdGVCYWNrdXBQb2xpY3kSJS5ibGl4YXJkLnYxLkNyZWF0ZUJhY2t1cFBvbGljeVJlcXVlc3QaGC5ibGl4YXJkLnYxLkJhY2t1cFBvbGljeSII+soYBAgDEAESUQoPR2V0QmFja3VwUG9saWN5EhwuYmxpeGFyZC52MS5HZXRPYmplY3RSZXF1ZXN0GhguYmxpeGFyZC52MS5CYWNrdXBQb2xpY3kiBvrKGAIIAhJkChJMaXN0QmFja3VwUG9saWNpZXMSHi5ibGl4YXJkLnYxLkxpc3RPYmplY3RzUmVxdWVzdBomLmJsaXhhcmQudjEuTGlzdEJhY2t1cFBvbGljaWVzUmVzcG9uc2UiBvrKGAIIAhJpChNXYXRjaEJhY2t1cFBvbGljaWVzEh8uYmxpeGFyZC52MS5XYXRjaE9iamVjdHNSZXF1ZXN0GicuYmxpeGFyZC52MS5XYXRjaEJhY2t1cFBvbGljaWVzUmVzcG9uc2UiBvrKGAIIAjABEl8KElVwZGF0ZUJhY2t1cFBvbGljeRIlLmJsaXhhcmQudjEuVXBkYXRlQmFja3VwUG9saWN5UmVxdWVzdBoYLmJsaXhhcmQudjEuQmFja3VwUG9saWN5Igj6yhgECAMQARJZChJEZWxldGVCYWNrdXBQb2xpY3kSHy5ibGl4YXJkLnYxLkRlbGV0ZU9iamVjdFJlcXVlc3QaGC5ibGl4YXJkLnYxLkJhY2t1cFBvbGljeSII+soYBAgDEAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_blixard_v1_object, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.BackupPolicy
@@ -56,7 +56,8 @@ export const BackupPolicySchema: GenMessage<BackupPolicy> = /*@__PURE__*/
  */
 export type BackupPolicySpec = Message<"blixard.v1.BackupPolicySpec"> & {
   /**
-   * Conditions on the labels of its VMs, such as "tier=db". Empty: all VMs of the project.
+   * Conditions on the labels of its VMs, such as "tier=db". Empty: all VMs and volumes of the project. A volume also
+   * has the labels of its VM, of the groups and jobs that name it, and while it is detached, of its last VM.
    *
    * @generated from field: repeated string select = 1;
    */
@@ -125,6 +126,13 @@ export type BackupPolicySpec = Message<"blixard.v1.BackupPolicySpec"> & {
    * @generated from field: bool paused = 11;
    */
   paused: boolean;
+
+  /**
+   * Otherwise, a share of the data in its target is read back each day, and all of it within 28 days.
+   *
+   * @generated from field: bool no_scrub = 70;
+   */
+  noScrub: boolean;
 };
 
 /**
@@ -163,7 +171,7 @@ export type BackupPolicyStatus = Message<"blixard.v1.BackupPolicyStatus"> & {
   selectedCount: number;
 
   /**
-   * The last backup by this policy has failed for this many of the VMs.
+   * The last backup by this policy has failed for this many of the VMs and volumes.
    *
    * @generated from field: uint32 failed_count = 2;
    */
@@ -175,7 +183,7 @@ export type BackupPolicyStatus = Message<"blixard.v1.BackupPolicyStatus"> & {
   lastRunTime?: Timestamp | undefined;
 
   /**
-   * The time is absent if the policy is paused or selects no VM.
+   * The time is absent if the policy is paused or selects nothing.
    *
    * @generated from field: google.protobuf.Timestamp next_run_time = 4;
    */
@@ -194,6 +202,13 @@ export type BackupPolicyStatus = Message<"blixard.v1.BackupPolicyStatus"> & {
    * @generated from field: uint32 future_backup_count = 6;
    */
   futureBackupCount: number;
+
+  /**
+   * This many volumes get backups of their own, because no VM of the policy has them.
+   *
+   * @generated from field: uint32 volume_count = 70;
+   */
+  volumeCount: number;
 };
 
 /**
@@ -358,7 +373,7 @@ export const WatchBackupPoliciesResponseSchema: GenMessage<WatchBackupPoliciesRe
   messageDesc(file_blixard_v1_backup_policy, 7);
 
 /**
- * A backup policy backs up the VMs that it selects on a schedule, tests the backups, and deletes old ones.
+ * A backup policy backs up the VMs and volumes that it selects on a schedule, tests the backups, and deletes old ones.
  * Weakening, pausing or deleting one needs the right "delete-backups".
  *
  * @generated from service blixard.v1.BackupPolicyService

@@ -105,7 +105,7 @@ export type Transfer = Message<"blixard.node.v1.Transfer"> & {
   trace?: TraceContext | undefined;
 
   /**
-   * It replaces `vm_id` if the file of a detached volume is read or written.
+   * Only this volume is read or written: from the disks of `vm_id`, or without that, as the file of a detached volume.
    *
    * @generated from field: blixard.node.v1.TransferredVolume volume = 7;
    */
@@ -264,7 +264,7 @@ export const ExportDisksRequestSchema: GenMessage<ExportDisksRequest> = /*@__PUR
 
 /**
  * A restore needs these settings besides the data. Backups contain it as JSON, so its fields must never be renamed. The
- * backup of a detached volume has only `volumes` and `secrets`.
+ * backup of a single volume has only `volumes` and `secrets`.
  *
  * @generated from message blixard.node.v1.BackupSettings
  */
