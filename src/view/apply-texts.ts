@@ -19,8 +19,13 @@ export function applyStateName({ state }: Apply): string {
   return stateNames[state] ?? "unknown";
 }
 
-export function applyTitle({ file, undoes }: Apply): string {
-  return undoes === "" ? file : `${file} (undo of ${undoes})`;
+/** Names the stack, because the files of all Compose projects are called alike. */
+export function applySubject({ stack, file }: Pick<Apply, "stack" | "file">): string {
+  return stack === "" || stack === file ? file : `stack ${stack}`;
+}
+
+export function applyTitle({ stack, file, undoes }: Apply): string {
+  return undoes === "" ? stack || file : `${stack || file} (undo of ${undoes})`;
 }
 
 /** Says why it has failed, or what it waits for. */
@@ -37,7 +42,8 @@ export function applyProperties(apply: Apply): readonly (readonly [string, strin
   const titled = (title: string, texts: readonly string[]) =>
     texts.map((text, index) => [index === 0 ? title : "", text] as const);
   return [
-    ["File", applyTitle(apply)] as const,
+    ["Stack", applyTitle(apply)] as const,
+    ["File", apply.file] as const,
     ["Projects", projects.join(", ")] as const,
     ["Author", created?.caller ?? ""] as const,
     ["Began", secondText(created?.time)] as const,

@@ -102,10 +102,7 @@ test("a service that gets a volume does not run beside its former group", async 
   const path = await scene.write("shop/compose.yaml", "services: { web: { image: $IMAGE } }");
   await scene.succeed("apply", "-f", path);
   await scene.write("shop/compose.yaml", "services: { web: { image: $IMAGE, volumes: [/data] } }");
-  const { errors } = await scene.run("apply", "-f", path);
-  assert.match(errors, /group shop-web would keep running beside what its service has become.*--prune/s);
-  assert.deepEqual(scene.vmNames(), []);
-  assert.match(await scene.succeed("apply", "-f", path, "--prune"), /^\+ vm shop-web$/m);
+  assert.match(await scene.succeed("apply", "-f", path), /^\+ vm shop-web$/m);
   assert.equal((await scene.run("group", "list", "-o", "json")).output.includes("shop-web"), false);
 });
 

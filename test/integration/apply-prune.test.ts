@@ -52,14 +52,14 @@ describe("--prune", () => {
     assert.deepEqual(scene.vmNames(), ["new", "web"]);
     await prune(scene, "ada/shop.toml", `set = "shop"\n${vmTable("web")}${vmTable("named")}`);
     await prune(scene, "other.toml", `set = "shop"\n${vmTable("last")}`);
-    assert.deepEqual(scene.vmNames(), ["last", "web"]);
+    assert.deepEqual(scene.vmNames(), ["last"], "the set has all that the file had created before");
 
     await scene.write("ada/one/b.toml", vmTable("b"));
     await scene.succeed("apply", "-f", dirname(await scene.write("ada/one/a.toml", vmTable("a"))));
     await prune(scene, "ada/one/a.toml", vmTable("a"));
     assert.ok(scene.vmNames().includes("b"), "one file of a folder does not prune the others");
     await scene.succeed("apply", "-f", dirname(await scene.write("bob/one/a.toml", vmTable("a"))), "--prune");
-    assert.deepEqual(scene.vmNames(), ["a", "last", "web"]);
+    assert.deepEqual(scene.vmNames(), ["a", "last"]);
   });
 
   test("leaves another service alone after one of its VMs was moved to this file or folder", async (t) => {

@@ -191,6 +191,7 @@ const table = new Map<string, Requests | typeof DENIED>([
   ...withNames("JobService", "RunJob CancelJob", ({ objects }) => [{ name: objects.get("job") }]),
   ["ApplyService/Export", nothing],
   ["ApplyService/ListApplies", nothing],
+  ["ApplyService/ListStacks", nothing],
   ...withNames("ApplyService", "GetApply UndoApply", () => [{ id: "0123456789" }]),
   ...withNames("GroupService", "ScaleGroup UndoGroup PromoteGroup RestartGroup", ({ objects }) => [
     { name: objects.get("group") },

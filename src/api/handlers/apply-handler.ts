@@ -10,6 +10,7 @@ import {
   type DiffRequest,
   type PlannedChange,
 } from "#gen/api/blixard/v1/apply_pb.ts";
+import type { StackService } from "#gen/api/blixard/v1/stack_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { splitFirst } from "#base/streams.ts";
 import { createTurns, flatMapInTurns } from "#base/turns.ts";
@@ -21,9 +22,10 @@ import { type ApplyInput, MAXIMUM_OBJECTS, type Plan } from "#control/apply/plan
 import type { Accepted } from "#control/apply/run/apply-requests.ts";
 import type { ApplyPorts } from "#control/apply/run/journal.ts";
 import { applyNotFound, canBeUndone } from "#control/apply/run/plan-admission.ts";
-import { appliesIn, historyLimits, isVisible } from "#control/apply/run/plan-history.ts";
+import { appliesIn, historyLimits, isVisible, stackOfRecord } from "#control/apply/run/plan-history.ts";
 import type { Caller } from "#control/apply/steps.ts";
 import { findUnfinished } from "#control/apply/unfinished.ts";
+import { findStackOfFile, listStacksIn } from "#control/stacks/list-stacks.ts";
 import type { StoredApply } from "#store/records/apply-record.ts";
 import { type Kind, pathOf, type Verb } from "#kinds/kind.ts";
 import { projectKind } from "#kinds/declared/project.ts";
@@ -117,8 +119,15 @@ export function createApplyHandler(ports: ServerPorts): ServiceImpl<typeof Apply
       );
       return { applies: found.slice(0, historyLimits.applies).map(applyOf) };
     },
-    listStacks() {
-      throw new BlixardError("INTERNAL", "stacks are not stored yet");
+    async listStacks(request, { values, signal }) {
+      const principal = principalOf(values);
+      if (request.file !== undefined) return findStackOfFile(cache.snapshot(), principal, request.file, request);
+      const isSelected = selectProjects(principal, request);
+      const projects = Array.from(cache.snapshot().objects(projectKind), ({ metadata }) => metadata.name).filter(
+        isSelected,
+      );
+      const list = (project: string) => listStacksIn(cache.snapshot(), project, request);
+      return { stacks: await flatMapInTurns(projects, createTurns(clock, signal), list) };
     },
     async getApply({ id, knownChanges }, { values, signal }) {
       const principal = principalOf(values);
@@ -149,7 +158,7 @@ export function createApplyHandler(ports: ServerPorts): ServiceImpl<typeof Apply
 }
 
 function applyOf(record: StoredApply): Apply {
-  return { ...record.apply, canBeUndone: canBeUndone(record) };
+  return { ...record.apply, ...stackOfRecord(record), canBeUndone: canBeUndone(record) };
 }
 
 function isUnsettled(vm: Vm): boolean {
@@ -171,12 +180,14 @@ async function readInput(
   const wrongOrder = (): BlixardError =>
     invalid("header", "it must be the first message, and only that", "Send the header, then the declarations.");
   const declarations: Declaration[] = [];
+  const services: StackService[] = [];
   const { first, rest } = await splitFirst(requests);
   if (first?.message.case !== "header") throw wrongOrder();
   let bytes = 0;
   for await (const { message } of rest) {
     if (message.case !== "declarations") throw wrongOrder();
     declarations.push(...message.value.items);
+    services.push(...message.value.services);
     bytes += 1 + toBinary(DeclarationsSchema, message.value).length;
     if (declarations.length > MAXIMUM_OBJECTS || bytes > MAXIMUM_APPLY_BYTES) {
       throw new BlixardError("REQUEST_TOO_LARGE", "too much is declared", {
@@ -186,7 +197,7 @@ async function readInput(
   }
   const principal = principalOf(values);
   const project = first.project || defaultProjectOf(principal);
-  return { header: first.message.value, project, declarations, ...callerFor(principal) };
+  return { header: first.message.value, project, declarations, services, ...callerFor(principal) };
 }
 
 function callerFor(principal: Principal): Caller {

@@ -3,13 +3,13 @@
  * problems of the TOML or of the cluster name the lines of the Compose file.
  */
 import { basename, join } from "node:path";
+import type { StackService } from "#gen/api/blixard/v1/stack_pb.ts";
 import { byPlace, formatProblem, type Problem } from "#config/problem.ts";
 import { MAXIMUM_CONFIG_BYTES } from "#config/text-files.ts";
 import type { Position } from "#config/toml-document.ts";
 import { fileError, type ParsedFile, parseFile } from "../file/read-file.ts";
 import { loadProject, type ProjectRequest } from "./read/load-project.ts";
-import { entriesOf, Report } from "./read/value.ts";
-import { objectName } from "./translate/names.ts";
+import { Report } from "./read/value.ts";
 import type { Line } from "./translate/tables.ts";
 import { translate } from "./translate/translate.ts";
 import { Translation, type TranslationOptions } from "./translate/translation.ts";
@@ -21,9 +21,12 @@ export interface Conversion {
   readonly notes: readonly string[];
   /** See `Project`. */
   readonly paths: readonly string[];
-  /** Each service has such a name while it is a VM, a group or a job of its own. */
-  readonly serviceNames: readonly string[];
-  /** See `Translation`. */
+  /** Has the notes that an apply shows only once, each with a text that stays the same when its line moves. */
+  readonly explanations: ReadonlyMap<string, string>;
+  readonly services: readonly StackService[];
+  /** See `Translation` for these three. */
+  readonly prefix: string;
+  readonly addresses: ReadonlySet<string>;
   readonly optionalVms: ReadonlySet<string>;
 }
 
@@ -35,9 +38,10 @@ export function convertCompose(request: ProjectRequest, options: TranslationOpti
   // After a mistake in the YAML, everything would be missing.
   if (project.root.entries?.size === 0 && report.problems.length > 0) throw fileError(path, report.problems);
   const translation = new Translation(project, report, options);
+  const translated = translate(translation);
   const lines: Line[] = [];
   let length = 0;
-  for (const line of translate(translation)) {
+  for (const line of translated.lines) {
     length += line.text.length + 1;
     if (length > MAXIMUM_CONFIG_BYTES) {
       report.refuse(line.origin, "the project needs more than 1 MiB as TOML. Use several projects.");
@@ -59,13 +63,16 @@ export function convertCompose(request: ProjectRequest, options: TranslationOpti
   const tables = file.tables.map((table) => ({ ...table, placeAt: (position: Position) => originAt(position).place }));
   // The others advise on the TOML, which the user has not written.
   const warnings = file.warnings.filter((warning) => !warning.startsWith(`${tomlPath}:`));
-  const services = [...entriesOf(project.root, "services"), ...entriesOf(project.root, "jobs")];
+  const explanations = report.notes.filter((note) => !report.isLasting(note));
   return {
     toml,
     file: { ...file, tables },
     paths: project.paths,
     optionalVms: translation.optionalVms,
-    serviceNames: services.map(([name]) => objectName(translation.prefix, name)),
+    prefix: translation.prefix,
+    addresses: translation.addresses,
+    services: translated.services,
+    explanations: new Map(explanations.map((note) => [formatProblem(note), `${note.key} ${note.message}`])),
     notes: [...report.notes.toSorted(byPlace).map(formatProblem), ...warnings],
   };
 }

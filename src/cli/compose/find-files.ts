@@ -7,12 +7,17 @@ import { existsSync, readdirSync, statSync } from "node:fs";
 import { basename, delimiter, isAbsolute, join, resolve, sep } from "node:path";
 import { unlessThrown } from "#base/errors.ts";
 import type { Environment } from "#config/paths.ts";
-import { anyText, repeated } from "../command.ts";
+import { anyText, repeated, textOption } from "../command.ts";
 import { usageError } from "../usage-error.ts";
 import { readEnvFiles } from "../vm/env-file.ts";
 import { findEnvFiles } from "./find-env-files.ts";
 
 export const composeOptions = {
+  projectName: textOption(
+    "NAME",
+    "Name of the stack, instead of the one that a Compose file or its folder gives. A second name runs the file a second time.",
+    { short: "p" },
+  ),
   profile: repeated("NAME", "Also use the services of this profile of a Compose file.", anyText),
   envFile: repeated("FILE", "Read the variables of a Compose file from this file, instead of from .env.", anyText, {
     complete: "file",

@@ -1,87 +1,133 @@
-/** Reads the Compose files that a command names. */
+/** Makes the request of an apply from Compose files: find their stack ─► translate ─► leave out what is not meant. */
 import type { ApplyProblem } from "#gen/api/blixard/v1/apply_pb.ts";
 import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
-import { readTextFile } from "#config/text-files.ts";
+import { describe, listFirst } from "#model/names.ts";
+import { comparableName } from "#model/stack.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import type { CommandContext } from "../context.ts";
+import { shortHash } from "../file/file-place.ts";
 import { moveToProject } from "../file/move-to-project.ts";
-import { type LoadedFiles, STANDARD_INPUT, type Table } from "../file/read-file.ts";
+import type { LoadedFiles, Table } from "../file/read-file.ts";
+import { printable } from "../output/text.ts";
 import { usageError } from "../usage-error.ts";
-import { readVmFileInput } from "../vm/vm-input.ts";
-import { convertCompose } from "./convert.ts";
-import type { FoundComposeFiles } from "./find-files.ts";
-import type { ProjectRequest, SourceFile } from "./read/load-project.ts";
+import { type Conversion, convertCompose } from "./convert.ts";
+import { askForStack, findStack, type StackOfFiles } from "./find-stack.ts";
+import { type ComposeChoice, readComposeFiles, readFilesLine } from "./read-files.ts";
+import type { ProjectRequest } from "./read/load-project.ts";
+import { selectServices, type ServiceSelection } from "./select-services.ts";
+import { refuseMovedFolder, stackNotes } from "./stack-notes.ts";
+import type { TranslationOptions } from "./translate/translation.ts";
 
-export interface ComposeChoice extends FoundComposeFiles {
-  readonly profile: readonly string[];
-  readonly envFile: readonly string[];
-  /** The caller has read the files already, so the other fields do not count. */
-  readonly sources?: ProjectRequest | undefined;
+export interface LoadChoice extends ComposeChoice {
+  readonly prune: boolean;
+  /** Default: the services of the chosen profiles. */
+  readonly only?: ServiceSelection | undefined;
+  /** Also show the notes that an earlier apply has shown. */
+  readonly repeatsNotes?: boolean | undefined;
 }
-
-type ImageVolumes = ReadonlyMap<string, readonly string[]>;
 
 const NO_LAN =
   "unlike in Compose, the services cannot reach private addresses outside the cluster, because you lack the right private-ranges";
-
-/** @throws BlixardError USAGE, CONFIG_UNREADABLE */
-export async function readComposeFiles({ io, signal }: CommandContext, choice: ComposeChoice): Promise<ProjectRequest> {
-  if (choice.sources !== undefined) return choice.sources;
-  const files: SourceFile[] = [];
-  for (const path of choice.file) {
-    files.push(
-      path === "-"
-        ? { path: STANDARD_INPUT, text: await readVmFileInput(io.stdin, signal) }
-        : { path, text: await readTextFile(path, { expected: "a Compose file", signal }) },
-    );
-  }
-  const [first = usageError("there is no compose.yaml", "Give a Compose file with -f."), ...others] = files;
-  const { envFile: envFiles, profile: profiles, searchedFolder } = choice;
-  return { files: [first, ...others], environment: io.environment, envFiles, profiles, searchedFolder };
-}
-
-/** Variables and override files choose what is deployed, so each command says what they have chosen. */
-export function readFilesLine(paths: readonly string[]): string {
-  return `Files read: ${paths.join(", ")}`;
-}
+const NAMED_SERVICES = 20;
+/** A header can have this many. Further notes are repeated. */
+const MAXIMUM_SHOWN_NOTES = 1000;
 
 /**
  * Prints the notes.
  * @param validate returns what the cluster has against some of the tables
- * @throws BlixardError USAGE, CONFIG_UNREADABLE; ConfigError
+ * @throws BlixardError USAGE, CONFIG_UNREADABLE, STACK_CONFLICT; ConfigError
  */
 export async function loadCompose(
   context: CommandContext,
-  choice: ComposeChoice & { readonly project?: string | undefined; readonly prune: boolean },
+  choice: LoadChoice,
   validate: (tables: readonly Table[]) => Promise<readonly ApplyProblem[]>,
 ): Promise<LoadedFiles> {
-  const request = await readComposeFiles(context, choice);
+  const given = await readComposeFiles(context, choice);
+  const found = await findStack(context, given, choice.project, { withoutStatus: true });
+  refuseMovedFolder(found);
+  const selection = choice.only ?? { services: found.loaded.activeServices };
+  const request = requestFor(given, found, selection);
   const { path } = request.files[0];
-  let keptGroups: ReadonlySet<string> = new Set();
-  function convert(reachesLan: boolean, imageVolumes?: ImageVolumes) {
-    const options = { isPrinted: false, reachesLan, imageVolumes, keptGroups };
-    const { file, notes, paths, serviceNames, optionalVms } = convertCompose(request, options);
-    if (file.variantProjects.length > 0)
+  function convert(options: TranslationOptions) {
+    const conversion = convertCompose(request, options);
+    if (conversion.file.variantProjects.length > 0)
       usageError("`in` and `only_in` are for TOML files", "Put what differs into a second Compose file.");
-    const { files, movedTo } = moveToProject(path, [file], choice.project, context.io.environment);
-    return { notes, paths, serviceNames, optionalVms, files, movedTo, tables: files.flatMap(({ tables }) => tables) };
+    const { files, movedTo } = moveToProject(path, [conversion.file], choice.project, context.io.environment);
+    const all = files.flatMap(({ tables }) => tables);
+    return {
+      conversion,
+      loaded: { files, movedTo, ...selectServices({ ...conversion, tables: all }, found.services, selection) },
+    };
   }
-  const withLan = convert(true);
+  const plain = { isPrinted: false, reachesLan: true, stack: found.stack };
+  const first = convert(plain);
+  const { tables } = first.loaded;
+  const { optionalVms, addresses } = first.conversion;
   // Only --prune can replace a group, and a file that was applied without that option must not begin to need it.
-  if (!choice.prune) keptGroups = await findGroups(context, withLan.tables, withLan.optionalVms);
+  const keptGroups = choice.prune ? new Set<string>() : await findGroups(context, tables, optionalVms);
   // The right is only needed to add ranges. So a colleague who lacks it does not take them from a network that has them.
-  const networks = withLan.tables.filter(({ format, values }) => format.kind === "network" && values["egress_ranges"]);
+  const networks = tables.filter(({ format, values }) => format.kind === "network" && values["egress_ranges"]);
   const problems = networks.length === 0 ? [] : await validate(networks);
   const isDenied = problems.some(({ code, field }) => code === "PERMISSION_DENIED" && field.includes("egressRanges"));
-  const { notes, paths, optionalVms: _vms, ...loaded } = isDenied || keptGroups.size > 0 ? convert(!isDenied) : withLan;
-  await context.printer.note(readFilesLine(paths));
-  await context.printer.warn(...notes, ...(isDenied ? [NO_LAN] : []));
-  async function withImageVolumes(imageVolumes: ImageVolumes) {
-    const { notes: all, ...next } = convert(!isDenied, imageVolumes);
-    await context.printer.warn(...all.filter((note) => !notes.includes(note)));
-    return next;
+  const { substitutes = {} } =
+    addresses.size === 0 ? {} : await askForStack(context, found, { withoutStatus: true, addresses: [...addresses] });
+  const options = { ...plain, reachesLan: !isDenied, keptGroups, substitutes };
+  const isPlain = !isDenied && keptGroups.size === 0 && Object.keys(substitutes).length === 0;
+  const { conversion, loaded } = isPlain ? first : convert(options);
+
+  const shownNotes: string[] = [];
+  const known = new Set(choice.repeatsNotes === true ? [] : found.stack?.shownNotes);
+  async function printNotes(
+    notes: readonly string[],
+    { explanations }: Pick<Conversion, "explanations">,
+  ): Promise<void> {
+    const hashes = new Map(Array.from(explanations, ([note, subject]) => [note, shortHash(subject)]));
+    shownNotes.push(
+      ...notes.flatMap((note) => hashes.get(note) ?? []).slice(0, MAXIMUM_SHOWN_NOTES - shownNotes.length),
+    );
+    await context.printer.warn(...notes.filter((note) => !known.has(hashes.get(note) ?? "")));
   }
-  return { path, isFolder: false, impliesRestart: true, withImageVolumes, ...loaded };
+  await context.printer.note(readFilesLine(conversion.paths), ...stackNotes(found, substitutes).map(printable));
+  await printNotes(conversion.notes, conversion);
+  if (isDenied) await printNotes([NO_LAN], { explanations: new Map([[NO_LAN, NO_LAN]]) });
+  async function withImageVolumes(imageVolumes: ReadonlyMap<string, readonly string[]>) {
+    const next = convert({ ...options, imageVolumes });
+    await printNotes(
+      next.conversion.notes.filter((note) => !conversion.notes.includes(note)),
+      next.conversion,
+    );
+    return next.loaded;
+  }
+  const { compose } = found.header;
+  // The list of notes still grows when the images are read.
+  const header = { ...found.header, compose: compose && { ...compose, substitutes, shownNotes } };
+  return { path, isFolder: false, impliesRestart: true, withImageVolumes, header, ...loaded };
+}
+
+/**
+ * A service that runs is translated also if its profile is not chosen. Otherwise, it would be taken from a VM that it
+ * shares, and from the rules of the network.
+ * @throws BlixardError USAGE
+ */
+function requestFor(
+  given: ProjectRequest,
+  found: StackOfFiles,
+  { services, prepared = [] }: ServiceSelection,
+): ProjectRequest {
+  const { name, loaded, stack, serviceNames } = found;
+  const named = [...services, ...prepared];
+  const unknown = named.find((service) => !serviceNames.includes(service));
+  if (unknown !== undefined)
+    usageError(
+      `there is no service ${describe(unknown)}`,
+      `The files have ${listFirst(serviceNames, NAMED_SERVICES)}.`,
+    );
+  const running = new Set(
+    stack?.services.filter(({ kind }) => kind !== "").map((service) => comparableName(service.name)),
+  );
+  const further = [...named, ...serviceNames.filter((service) => running.has(comparableName(service)))];
+  const furtherServices = further.filter((service) => !loaded.activeServices.includes(service));
+  return { ...given, furtherServices, ...(name !== loaded.name && { projectName: name }) };
 }
 
 /** Returns those of the names that the cluster has as groups. */

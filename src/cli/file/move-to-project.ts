@@ -23,6 +23,10 @@ export interface MovedFiles<F> {
 const SET_STEM_LENGTH = 50;
 const SET_HASH_LENGTH = 12;
 
+export function movedSet(set: string, project: string): string {
+  return `${set.slice(0, SET_STEM_LENGTH)}@${hash("sha256", `${set} ${project}`).slice(0, SET_HASH_LENGTH)}`;
+}
+
 /**
  * Afterwards, nothing is left in the files' own project, and nothing that is pruned there belongs to them.
  * @param path names the files in messages
@@ -52,9 +56,7 @@ export function moveToProject<F extends ProjectFile>(
   };
   const moved = files.map((file) => ({
     ...file,
-    set:
-      file.set &&
-      `${file.set.slice(0, SET_STEM_LENGTH)}@${hash("sha256", `${file.set} ${project}`).slice(0, SET_HASH_LENGTH)}`,
+    set: file.set && movedSet(file.set, project),
     tables: file.tables.map((table) => {
       const { declaration, format } = table;
       const name = format.kind === "project" ? move(declaration.name) : declaration.name;

@@ -2,7 +2,8 @@
 import { readdir, stat } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import { create } from "@bufbuild/protobuf";
-import { type Declaration, DeclarationSchema } from "#gen/api/blixard/v1/apply_pb.ts";
+import { type ApplyHeader, type Declaration, DeclarationSchema } from "#gen/api/blixard/v1/apply_pb.ts";
+import type { StackService } from "#gen/api/blixard/v1/stack_pb.ts";
 import { BlixardError, messageWithHint, toBlixardError } from "#base/errors.ts";
 import type { Environment } from "#config/paths.ts";
 import { ConfigError, formatProblem, type Place, type Problem } from "#config/problem.ts";
@@ -19,6 +20,7 @@ import { usageError } from "../usage-error.ts";
 import { readVmFileInput } from "../vm/vm-input.ts";
 import { type EnvFileContext, readEnvFiles, withEnvFiles } from "../vm/env-file.ts";
 import { fileKeys, type TableFormat, tableFormats, type TableValues, vmDraftOf } from "./file-format.ts";
+import { STANDARD_INPUT } from "./file-place.ts";
 import type { FileKey } from "./file-keys.ts";
 import { writtenVariables } from "./file-variables.ts";
 import { moveToProject } from "./move-to-project.ts";
@@ -59,19 +61,19 @@ export interface LoadedFiles {
   readonly isFolder: boolean;
   /** As `docker compose up` does, an apply of Compose files restarts what has changed. */
   readonly impliesRestart?: boolean;
-  /** See `Conversion`. Only Compose files have them. */
-  readonly serviceNames?: readonly string[];
+  /** Only Compose files have these two. The header names their stack, and has no flags. */
+  readonly services?: readonly StackService[];
+  readonly header?: ApplyHeader;
   /** Translates Compose files again, with the folders that each image declares with `VOLUME`. @throws ConfigError */
   readonly withImageVolumes?: (
     folders: ReadonlyMap<string, readonly string[]>,
-  ) => Promise<Pick<LoadedFiles, "files" | "tables">>;
+  ) => Promise<Pick<LoadedFiles, "files" | "tables" | "services">>;
   /** It is set if the files were written for another project. */
   readonly movedTo?: string | undefined;
   readonly files: readonly ParsedFile[];
   readonly tables: readonly Table[];
 }
 
-export const STANDARD_INPUT = "standard input";
 export const MAXIMUM_FILES = 1000;
 const USE_A_SECRET =
   'a variable from a reference is not shown, but it is not protected like a secret. A password belongs in one: secrets = { NAME = "name-of-the-secret" }';

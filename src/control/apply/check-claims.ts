@@ -2,12 +2,13 @@
 import { findHolders, isSameClaim } from "#kinds/claims.ts";
 import { rivalsOf } from "#kinds/declared/ingress-claims.ts";
 import type { Claim } from "#kinds/kind.ts";
-import { valueTaken } from "#kinds/object-errors.ts";
 import { createClaimIndex } from "./claims.ts";
+import { claimTaken } from "./plan-stacks.ts";
 import type { Attempt, Planning, Transition } from "./steps.ts";
 
 /** Reports each claim that two objects would have in the end. */
-export function checkClaims({ view, isInApply }: Planning, transitions: readonly Transition[], attempt: Attempt): void {
+export function checkClaims(planning: Planning, transitions: readonly Transition[], attempt: Attempt): void {
+  const { view, isInApply } = planning;
   const final = createClaimIndex<Transition>();
   const has = ({ held }: Transition, claim: Claim): boolean => held.some((each) => isSameClaim(each, claim));
   const claims = transitions.flatMap((one) => one.wanted.map((claim) => ({ one, claim, isKept: has(one, claim) })));
@@ -16,7 +17,7 @@ export function checkClaims({ view, isInApply }: Planning, transitions: readonly
     const holder = final.find(claim).find((other) => other !== one) ?? outsiders[0];
     if (holder === undefined) return;
     attempt(one.index, () => {
-      throw valueTaken(claim, holder, one.project);
+      throw claimTaken(planning, claim, holder, one.project);
     });
   }
   // The newcomer gets the problem.

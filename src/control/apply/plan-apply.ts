@@ -6,12 +6,7 @@
  * A step that needs what another one frees comes later (`plan-order.ts`).
  */
 import { create } from "@bufbuild/protobuf";
-import {
-  type ApplyHeader,
-  type ApplyProblem,
-  ApplyProblemSchema,
-  type Declaration,
-} from "#gen/api/blixard/v1/apply_pb.ts";
+import { type ApplyProblem, ApplyProblemSchema, type Declaration } from "#gen/api/blixard/v1/apply_pb.ts";
 import { ImageSourceSchema } from "#gen/api/blixard/v1/image_pb.ts";
 import { VmSpecSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { EarlierRecord } from "#gen/store/blixard/store/v1/apply_pb.ts";
@@ -38,7 +33,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { checkHolding } from "#store/cache/check-quota.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { withTrueValues } from "#wire/hidden-values.ts";
-import { recogniseOtherSets, recogniseSet } from "./apply-set.ts";
+import type { StoredObject } from "../stacks/stack-objects.ts";
 import { checkClaims } from "./check-claims.ts";
 import { type ConsentFields, consentTo } from "./consent.ts";
 import { type Dependencies, planAfter } from "./plan-after.ts";
@@ -46,25 +41,24 @@ import { planData } from "./plan-data.ts";
 import { planImageOrTemplate } from "./plan-images.ts";
 import { inOrderOfUse, planObject } from "./plan-objects.ts";
 import { type Order, planOrder } from "./plan-order.ts";
-import { describeKept, findPruned, planDeletion, type StoredObject, transitionOfDeletion } from "./plan-prune.ts";
+import { describeKept, findPruned, planDeletion, transitionOfDeletion } from "./plan-prune.ts";
+import { createTakeoverCheck, planStacks, recogniseOtherStacks, type StackInput } from "./plan-stacks.ts";
+import { describeLeft } from "./sort-undeclared.ts";
 import { createVmPlanner } from "./plan-vms.ts";
 import { createPlannedView } from "./planned-view.ts";
 import { createPools } from "./pools.ts";
 import { reserveAddresses } from "./reserve-addresses.ts";
-import type { Attempt, Caller, Planning, Step, DeclaredObject, Transition } from "./steps.ts";
+import type { Attempt, Caller, Planning, StackPlan, Step, DeclaredObject, Transition } from "./steps.ts";
 import { declaredVersions, isOnItsWayOut, ownerOf, ownsVms } from "./plan-owners.ts";
 
 export const MAXIMUM_OBJECTS = 10_000;
 const MAXIMUM_PROBLEMS = 100;
 const NAMED_OBJECTS = 10;
 
-export interface ApplyInput extends Caller {
-  readonly header: ApplyHeader;
+export interface ApplyInput extends Caller, StackInput {
   /** Declarations that name no project get this one. It is undefined if the caller has several. */
   readonly project: string | undefined;
   readonly declarations: readonly Declaration[];
-  /** An earlier plan has recognised this set. The objects by which it did so may be pruned by now. */
-  readonly appliedFrom?: string | undefined;
   /** An apply that goes back has one for each declaration. */
   readonly earlier?: readonly EarlierRecord[] | undefined;
   /** An apply that goes back deletes these. The positions in their problems follow those of the declarations. */
@@ -87,7 +81,8 @@ export interface Plan extends Order {
   readonly targets: readonly DeclaredObject[];
   readonly unchanged: number;
   readonly appliedFrom: string;
-  /** The set has created these VMs, and no longer declares them. Their deletion may have begun earlier. */
+  readonly stack: StackPlan;
+  /** The stack has created these VMs, and no longer declares them. Their deletion may have begun earlier. */
   readonly prunedVmIds: readonly string[];
   readonly versions: ReturnType<typeof declaredVersions>;
   /** See `ApplyPlan.leavingMembers`. */
@@ -128,18 +123,13 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
       return [target];
     }),
   );
-  const found = recogniseSet(view, header, named);
-  const set = input.appliedFrom
-    ? { ...found, own: input.appliedFrom, all: new Set([...found.all, input.appliedFrom]) }
-    : found;
   const projects = new Set([...named, ...(input.removed ?? [])].map(({ project }) => project));
+  if (header.stackId !== "" && declarations.length === 0) projects.add(projectOfStack(input));
+  const stack = planStacks(view, input, named, projects);
   if (header.pruneAll) targets.clear();
-  const declared = header.pruneAll ? [] : named;
-  const { pruned, undeclared, otherProjects, keptProjects, keptVolumes } = findPruned(
-    { ...input, view, targets },
-    set.all,
-    projects,
-  );
+  const declared = header.pruneAll ? [] : withKnownProjects(view, named, attempt);
+  const search = { ...input, view, targets, stack };
+  const { pruned, undeclared, obsolete, otherProjects, keptProjects, keptVolumes } = findPruned(search, projects);
   const positions = new Map(input.removed?.map((object, index) => [pathOf(object), declarations.length + index]));
   const deleting = findDeleting(view, projects.union(new Set(pruned.map(({ project }) => project))), pruned);
   const leaving = new Map([...deleting, ...pruned].map((object) => [pathOf(object), object]));
@@ -155,9 +145,10 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
     planned,
     isInApply,
     pools: createPools(view, planned),
-    appliedFrom: set.own,
+    stack,
+    appliedFrom: stack.id,
     leavingVms: [...leaving.values()].flatMap(({ vm }) => vm ?? []),
-    isOfOtherSet: recogniseOtherSets(view, header, set, declared),
+    isOfOtherStack: recogniseOtherStacks(view, header, stack, declared),
     requireRestart(reason) {
       if (!header.restart)
         throw new BlixardError("VM_STATE_CONFLICT", reason, { hint: "To restart it, add --restart." });
@@ -177,10 +168,12 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
       throw error;
     },
   };
+  const refuseTakeover = createTakeoverCheck(planning);
   const plan = (some: readonly DeclaredObject[], planOne: (target: DeclaredObject) => Transition | undefined) =>
     flatMapInTurns(some, turns, (target) =>
       attempt(target.index, () => {
         if (target.kind !== projectKind.name) planning.use(target, useOfProject(target.project));
+        refuseTakeover(target);
         const transition = planOne(target);
         return transition === undefined ? [] : [transition];
       }),
@@ -199,11 +192,14 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
   const { staying, ...data } = planData(planning, facts, attempt);
   checkClaims(planning, staying, attempt);
   const dependencies = planAfter(planning, attempt);
-  if (header.prune && declarations.length === 0) attempt(undefined, refuseEmptyFile);
+  if (header.prune && declarations.length === 0 && !(header.pruneAll && header.stackId !== ""))
+    attempt(undefined, refuseEmptyFile);
   // The object of an invalid declaration would look as if it were no longer declared.
   const mayPrune = problems.size === 0;
   const deletions = await flatMapInTurns([...leaving.values()], turns, (object) => {
     const { target, used } = uses.get(pathOf(object)) ?? {};
+    // The file now names it as an external one.
+    if (used !== undefined && obsolete.includes(object)) return [];
     const [step] = attempt(positions.get(pathOf(object)) ?? target?.index, () => {
       if (!mayPrune) return [];
       if (used === undefined) return planDeletion(planning, object);
@@ -221,9 +217,9 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
     waits: problems.size === 0 ? waits : [],
     warnings: [
       ...data.warnings,
-      ...describeLeft(left),
-      ...describeKept(named.length < declarations.length ? [] : keptVolumes),
-      ...(header.prune ? describeSpared(set.doubtful, otherProjects) : []),
+      ...describeLeft(search, left),
+      ...describeKept(search, named.length < declarations.length ? [] : keptVolumes),
+      ...(header.prune ? describeSpared(stack.doubtful, otherProjects) : []),
       ...keptProjects,
     ],
     consent: consentTo(erased, data.left),
@@ -232,7 +228,8 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
     problems: [...problems.values()].toSorted((a, b) => (a.declaration ?? Infinity) - (b.declaration ?? Infinity) || 0),
     targets: declared,
     unchanged: problems.size === 0 ? staying.filter(({ step }) => step === undefined).length : 0,
-    appliedFrom: set.own,
+    appliedFrom: stack.id,
+    stack,
     prunedVmIds: pruned.flatMap(({ vm }) => vm?.intent.id ?? []),
     versions: declaredVersions(planning),
     leavingMembers: planning.leavingVms.filter((vm) => isMemberInApply(planning, vm)),
@@ -240,6 +237,30 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
     projects: [...projects.union(new Set(pruned.map(({ project }) => project)))].toSorted(),
     mayDisplaceVms: steps.some(({ change, stage }) => stage.kind === "prune" && change.kind === "vm"),
   };
+}
+
+/** @throws BlixardError INVALID_ARGUMENT, PERMISSION_DENIED */
+function projectOfStack({ principal, project: given }: ApplyInput): string {
+  const project = projectOf({ project: "" }, given);
+  requireRole(principal, "operator", project);
+  return project;
+}
+
+/** Reports a missing project once, and leaves its objects out. Each of them would only repeat that. */
+function withKnownProjects(
+  view: StoreView,
+  targets: readonly DeclaredObject[],
+  attempt: Attempt,
+): readonly DeclaredObject[] {
+  const missing = new Set<string>();
+  for (const [project, own] of Map.groupBy(targets, (target) => target.project)) {
+    if (view.object(projectKind, project, project) || own.some(({ kind }) => kind === projectKind.name)) continue;
+    missing.add(project);
+    attempt(own[0]?.index, () => {
+      throw objectNotFound(useOfProject(project), "project");
+    });
+  }
+  return targets.filter(({ project }) => !missing.has(project));
 }
 
 function refuseEmptyFile(): never {
@@ -303,15 +324,6 @@ function checkTrash(
   }
 }
 
-function describeLeft(left: readonly ObjectName[]): readonly string[] {
-  const names = listFirst(left.map(describeObject), NAMED_OBJECTS);
-  const fate =
-    left.length === 1
-      ? "is no longer declared, but stays. --prune deletes it"
-      : "are no longer declared, but stay. --prune deletes them";
-  return left.length === 0 ? [] : [`${names} ${fate}.`];
-}
-
 function describeSpared(doubtful: readonly ObjectName[], otherProjects: readonly string[]): readonly string[] {
   const names = listFirst(doubtful.map(describeObject), NAMED_OBJECTS);
   const doubt = `--prune leaves ${names} alone: a file with this name has created that elsewhere, and may belong to another service. If it is this file, delete that by hand, and begin the file with \`set = "NAME"\`.`;
@@ -346,7 +358,7 @@ function targetOf(
   return { ...target, name: content.case === "vm" ? parseVmName(name) : parseImageName(name) };
 }
 
-function projectOf(declaration: Declaration, given: string | undefined): string {
+function projectOf(declaration: Pick<Declaration, "project">, given: string | undefined): string {
   const project = declaration.project || given;
   if (project !== undefined) return parseProjectName(project);
   throw invalid(

@@ -32,7 +32,7 @@ import { withoutVms } from "./planned-view.ts";
 import { growthBetween } from "./pools.ts";
 import {
   type Attempt,
-  LEAVES_SET,
+  LEAVES_STACK,
   NEW_MARKS,
   NEW_ORDER,
   type Planning,
@@ -189,8 +189,8 @@ function planChange(
   before: ObjectOf,
 ): ObjectSteps {
   // Files often share their project, which is never pruned while it has objects.
-  const leavesSet = !isProjectKind(kind) && planning.isOfOtherSet(before.metadata.appliedFrom);
-  const changes = { ...input, replace: true, ...(leavesSet && { appliedFrom: "" }) };
+  const leavesStack = !isProjectKind(kind) && planning.isOfOtherStack(before.metadata.appliedFrom);
+  const changes = { ...input, replace: true, ...(leavesStack && { appliedFrom: "" }) };
   const volume =
     kind.name === volumeKind.name ? planning.view.object(volumeKind, target.project, target.name) : undefined;
   const user = volume && userOf(planning.view, volume);
@@ -276,7 +276,7 @@ function differenceOf(kind: Kind, before: ObjectOf, after: ObjectOf) {
     ...(ofVms?.fields ?? []),
     ...(hasNewOrder ? [NEW_ORDER] : []),
     ...(ofVms?.fields.length === 0 && hasNewMarks(vmOf(before.spec), vmOf(after.spec)) ? [NEW_MARKS] : []),
-    ...(before.metadata.appliedFrom === after.metadata.appliedFrom ? [] : [LEAVES_SET]),
+    ...(before.metadata.appliedFrom === after.metadata.appliedFrom ? [] : [LEAVES_STACK]),
   ];
   return { fields, before: shown(before), after: shown(after) };
 }

@@ -2,8 +2,8 @@
 import { create } from "@bufbuild/protobuf";
 import { ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import { allKinds, kindNamed } from "#kinds/all-kinds.ts";
-import { isDefaultProject, type Kind, nameOf, type ObjectName, type ObjectOf, pathOf } from "#kinds/kind.ts";
+import { kindNamed } from "#kinds/all-kinds.ts";
+import { isDefaultProject, type Kind, type ObjectName, type ObjectOf, pathOf } from "#kinds/kind.ts";
 import { describeObject, objectInUse, titleOfObject } from "#kinds/object-errors.ts";
 import { projectKind } from "#kinds/declared/project.ts";
 import { hasRole } from "#model/access/principal.ts";
@@ -12,11 +12,13 @@ import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { requireRightToWeaken } from "../objects/object-admission.ts";
 import { ownersOfVolume } from "../objects/volume-owners.ts";
+import { objectsIn, type StoredObject } from "../stacks/stack-objects.ts";
+import { sortUndeclared, titleInFile } from "./sort-undeclared.ts";
 import { type Planning, type Step, type StepCall, stepFor, type Transition } from "./steps.ts";
 import { heldByObject, heldByVm } from "./claims.ts";
 import { withoutVms } from "./planned-view.ts";
 import { growthBetween } from "./pools.ts";
-import { ownerOf, ownsVms } from "./plan-owners.ts";
+import { ownerOf } from "./plan-owners.ts";
 import { claimOfVolume } from "#kinds/declared/vm-links.ts";
 import { withVolumes } from "#disks/volumes/volume-changes.ts";
 import { noUsage, usageOfImage } from "#model/quota.ts";
@@ -27,55 +29,28 @@ import { listFirst } from "#model/names.ts";
 import { consentOf } from "./consent.ts";
 import { disksWithData } from "./image-data.ts";
 
-export interface StoredObject extends ObjectName {
-  readonly appliedFrom: string;
-  readonly vm?: Vm;
-}
-
-/** Everything in a project, each before what it uses. The project itself is last. */
-export function objectsIn(view: StoreView, project: string): readonly StoredObject[] {
-  const vms = view
-    .vmsByName(project)
-    .map((vm) => ({ kind: "vm", project, name: vm.intent.name, appliedFrom: vm.intent.appliedFrom ?? "", vm }));
-  const images = view.images
-    .values()
-    .filter(({ value }) => value.project === project)
-    .map(({ value: { name, guest, appliedFrom = "" } }) => ({
-      kind: guest ? "template" : "image",
-      project,
-      name,
-      appliedFrom,
-    }));
-  const objects = allKinds.toReversed().flatMap((kind) =>
-    view
-      .objects(kind, { project })
-      .map((object) => ({ ...nameOf(kind, object), appliedFrom: object.metadata.appliedFrom }))
-      .toArray(),
-  );
-  return [...vms, ...objects.filter(ownsVms), ...images, ...objects.filter((each) => !ownsVms(each))];
-}
-
 const NAMED_VOLUMES = 10;
 
-interface Search extends Pick<Planning, "view" | "targets" | "principal" | "header"> {
+interface Search extends Pick<Planning, "view" | "targets" | "principal" | "header" | "stack"> {
   /** See `ApplyInput`. */
   readonly removed?: readonly ObjectName[] | undefined;
 }
 
-/** @param set see `ApplySet.all` */
-export function findPruned(search: Search, set: ReadonlySet<string>, projects: ReadonlySet<string>) {
+/** @throws BlixardError INVALID_ARGUMENT */
+export function findPruned(search: Search, projects: ReadonlySet<string>) {
   const { view, header, removed, principal } = search;
-  const all = findUndeclared(search, set, projects);
+  const { undeclared, otherProjects } = findUndeclared(search, projects);
+  const { obsolete, prunable } = sortUndeclared(search, undeclared);
   const { mayDelete } = consentOf(header);
-  const keptVolumes = all.undeclared.filter((object) => hasData(view, object) && !mayDelete(object));
+  const keptVolumes = prunable.filter((object) => hasData(view, object) && !mayDelete(object));
   const kept = new Set(keptVolumes);
-  const found = { ...all, keptVolumes, undeclared: all.undeclared.filter((object) => !kept.has(object)) };
+  const found = { obsolete, otherProjects, keptVolumes, undeclared: prunable.filter((object) => !kept.has(object)) };
   if (removed !== undefined) {
     const paths = new Set(removed.map(pathOf));
     const present = [...projects].flatMap((project) => objectsIn(view, project));
     return { ...found, pruned: present.filter((object) => paths.has(pathOf(object))), keptProjects: [] };
   }
-  if (!header.pruneAll) return { ...found, pruned: header.prune ? found.undeclared : [], keptProjects: [] };
+  if (!header.pruneAll) return { ...found, pruned: header.prune ? found.undeclared : obsolete, keptProjects: [] };
   const paths = new Set(found.undeclared.map(pathOf));
   function whyProjectStays(object: StoredObject): string | undefined {
     if (object.kind !== projectKind.name) return undefined;
@@ -85,7 +60,8 @@ export function findPruned(search: Search, set: ReadonlySet<string>, projects: R
       vm !== undefined && (isBeingDeleted(vm.intent) || !!vm.intent.owner);
     const other = objectsIn(view, object.name).find((each) => !paths.has(pathOf(each)) && !isLeaving(each));
     return (
-      other && `it has ${titleOfObject(other)}${set.has(other.appliedFrom) ? "" : ", which this file has not created"}`
+      other &&
+      `it has ${titleOfObject(other)}${search.stack.ids.has(other.appliedFrom) ? "" : ", which this file has not created"}`
     );
   }
   const reasons = found.undeclared.map(whyProjectStays);
@@ -102,10 +78,13 @@ function hasData(view: StoreView, { kind, project, name }: ObjectName): boolean 
 }
 
 /** As in Docker, a volume outlives the services that have used it. */
-export function describeKept(volumes: readonly ObjectName[]): readonly string[] {
+export function describeKept(search: Search, volumes: readonly ObjectName[]): readonly string[] {
   const [first, second] = volumes;
   if (first === undefined) return [];
-  const names = listFirst(volumes.map(describeObject), NAMED_VOLUMES);
+  const names = listFirst(
+    volumes.map((volume) => titleInFile(search, volume)),
+    NAMED_VOLUMES,
+  );
   const fate =
     second === undefined
       ? `is no longer declared, but stays with its data. --prune --delete-data ${first.name} deletes it`
@@ -115,11 +94,10 @@ export function describeKept(volumes: readonly ObjectName[]): readonly string[] 
 
 /**
  * Searches only the projects that the declarations name. The same file, or a copy with the same set, may create a
- * project for tests and one for production. So another project of the set is only found once the set has nothing in it.
+ * project for tests and one for production. So another project of the stack is only found once the stack has nothing in it.
  */
 function findUndeclared(
-  { view, targets, principal }: Search,
-  set: ReadonlySet<string>,
+  { view, targets, principal, stack: { ids } }: Search,
   projects: ReadonlySet<string>,
 ): { readonly undeclared: readonly StoredObject[]; readonly otherProjects: readonly string[] } {
   // A restore has given these volumes another name, and needs them if it fails.
@@ -128,12 +106,12 @@ function findUndeclared(
   );
   const search = (project: string) =>
     objectsIn(view, project).filter(
-      (object) => set.has(object.appliedFrom) && !targets.has(pathOf(object)) && !replaced.includes(pathOf(object)),
+      (object) => ids.has(object.appliedFrom) && !targets.has(pathOf(object)) && !replaced.includes(pathOf(object)),
     );
   const created = [...view.objects(projectKind)]
     .filter(
       ({ metadata: { name, appliedFrom } }) =>
-        set.has(appliedFrom) && !projects.has(name) && hasRole(principal, "operator", name),
+        ids.has(appliedFrom) && !projects.has(name) && hasRole(principal, "operator", name),
     )
     .map(({ metadata }) => metadata.name);
   const { empty = [], used = [] } = Object.groupBy(created, (project) =>

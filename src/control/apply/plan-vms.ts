@@ -44,7 +44,7 @@ import { findOwnNeeds, preemptionsOfVm } from "./give-way.ts";
 import { growthBetween } from "./pools.ts";
 import {
   changeFor,
-  LEAVES_SET,
+  LEAVES_STACK,
   NEW_MARKS,
   NEW_ORDER,
   type Planning,
@@ -282,16 +282,16 @@ function planStep(
   const { intent } = vm;
   const before = wantedSettings(intent);
   const wasStopped = intent.desiredState === "stopped";
-  const leavesSet = planning.isOfOtherSet(intent.appliedFrom);
+  const leavesStack = planning.isOfOtherStack(intent.appliedFrom);
   const hasNewOrder = !hasSameAfter(intent.valueSources, valueSources);
   const isOnlyMarked = changed.length === 0 && hasNewMarks(before.spec, settings.spec);
-  const needsUpdate = changed.length > 0 || leavesSet || hasNewOrder || isOnlyMarked;
+  const needsUpdate = changed.length > 0 || leavesStack || hasNewOrder || isOnlyMarked;
   if (!needsUpdate && wasStopped === declared.stopped) return undefined;
   const { replaceRootDisk } = planning.header;
   const origin = {
     valueSources,
     imageDigest: target.earlier?.version?.imageDigest,
-    ...(leavesSet && { appliedFrom: "" }),
+    ...(leavesStack && { appliedFrom: "" }),
   };
   const write: StepCall = async ({ vms }, request, signal) => {
     const named = { ...request, vm: intent.id };
@@ -304,7 +304,7 @@ function planStep(
       ...fieldChangesOf(vm, changed, { ...settings, valueSources }),
       ...(hasNewOrder ? [NEW_ORDER] : []),
       ...(isOnlyMarked ? [NEW_MARKS] : []),
-      ...(leavesSet ? [LEAVES_SET] : []),
+      ...(leavesStack ? [LEAVES_STACK] : []),
       ...(wasStopped === declared.stopped ? [] : [{ name: "stopped", cost: "at-once" }]),
     ],
     before: {

@@ -6,16 +6,19 @@ import {
   type PlannedChange,
   PlannedChangeSchema,
 } from "#gen/api/blixard/v1/apply_pb.ts";
+import type { StackService } from "#gen/api/blixard/v1/stack_pb.ts";
 import type { EarlierRecord } from "#gen/store/blixard/store/v1/apply_pb.ts";
 import type { Claim, Kind, ObjectName } from "#kinds/kind.ts";
 import type { UsedObject } from "#kinds/links.ts";
 import type { Principal } from "#model/access/principal.ts";
 import type { ProjectObject } from "#model/project.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import type { StoredStack } from "#store/records/stack-record.ts";
 import type { ImageRepository } from "#store/repositories/image-repository.ts";
 import type { Vm, VmSpec } from "#model/vm/vm.ts";
 import type { ObjectAdmission, ObjectRequest } from "../objects/object-admission.ts";
 import type { Request } from "../request.ts";
+import type { Recognition } from "../stacks/recognise-stack.ts";
 import type { VmAdmission } from "../vm/vm-admission.ts";
 import type { Pool, Pools } from "./pools.ts";
 
@@ -133,6 +136,13 @@ export interface Caller {
   authorize(kind: Kind, verb: "create" | "update" | "delete", project: string): void;
 }
 
+export interface StackPlan extends Recognition {
+  /** The request has declared these. */
+  readonly services: readonly StackService[];
+  /** Has the record that the stack will have in each project. */
+  readonly records: ReadonlyMap<string, StoredStack>;
+}
+
 export interface Planning extends Caller {
   readonly view: StoreView;
   /** See `planned-view.ts`. */
@@ -141,6 +151,8 @@ export interface Planning extends Caller {
   readonly pools: Pools;
   /** The keys are their paths. */
   readonly targets: ReadonlyMap<string, DeclaredObject>;
+  readonly stack: StackPlan;
+  /** It is the ID of the stack. */
   readonly appliedFrom: string;
   /** The apply prunes these VMs, or they are being deleted already. */
   readonly leavingVms: readonly Vm[];
@@ -150,7 +162,7 @@ export interface Planning extends Caller {
   /** Returns whether the object is declared or on its way out, so that it has a transition. */
   readonly isInApply: (object: ObjectName) => boolean;
   /** Returns whether another file could prune a declared object with this value of `appliedFrom`. */
-  isOfOtherSet(appliedFrom: string | undefined): boolean;
+  isOfOtherStack(appliedFrom: string | undefined): boolean;
   /** @throws BlixardError VM_STATE_CONFLICT unless the apply may restart VMs */
   requireRestart(reason: string): void;
 }
@@ -193,8 +205,8 @@ export function isImport({ effect }: Step): boolean {
   return effect.kind === "import";
 }
 
-/** The object leaves the set of the file that has created it. */
-export const LEAVES_SET = { name: "appliedFrom", cost: "at-once" } as const;
+/** The object leaves the stack of the file that has created it. */
+export const LEAVES_STACK = { name: "appliedFrom", cost: "at-once" } as const;
 
 export const NEW_ORDER = { name: "after", cost: "at-once" } as const;
 /** A plan names this only if no setting changes. */

@@ -3,9 +3,11 @@ import { ApplyState } from "#gen/api/blixard/v1/apply_pb.ts";
 import { isWithinLast } from "#base/clock.ts";
 import { hasEnded } from "#kinds/apply-state.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
+import { applySubject } from "#view/apply-texts.ts";
 import { applyPath, releasePath } from "#view/paths.ts";
 import { timeFromMessage } from "#wire/common-codec.ts";
 import { evidenceQueryOf, failedReleaseOf } from "../apply/run/failure-evidence.ts";
+import { stackOfRecord } from "../apply/run/plan-history.ts";
 import { type FailedApply, listStandingFailures } from "../apply/run/standing-failures.ts";
 import { type Finding, grace, sentences, type Survey } from "./finding.ts";
 import { projectIdOf } from "./list-problems.ts";
@@ -68,7 +70,7 @@ function ofApply({ view }: Survey, record: FailedApply): Finding {
   return {
     ...identity,
     severity: "failure",
-    title: `The apply of ${apply.file || apply.id} has failed`,
+    title: `The apply of ${applySubject({ ...apply, ...stackOfRecord(record) }) || apply.id} has failed`,
     reason: failure.message,
     response: sentences(responses[apply.state], ...notes),
     advice: sentences(`Correct the cause, and apply again. \`blixard applies ${apply.id}\` shows more`, failure.hint),

@@ -33,6 +33,15 @@ export function claimOfHost(project: string, host: string, field: string): Claim
   return { scope: "host-name", value: rest.join("."), part, sharedBy: project, field, description, hint };
 }
 
+/**
+ * In a scope of the cluster, a refusal would reveal the paths of other projects.
+ * @param value the host name with the path
+ */
+export function claimOfRoutePath(project: string, value: string): Claim {
+  const hint = "Choose another host name or path.";
+  return { scope: `route-in-${project}`, value, field: "spec.path", description: value, hint };
+}
+
 export function claimOfFloatingAddress(project: string, value: string): Claim {
   const description = `the address ${value}`;
   return { scope: "lan-address", value, part: WHOLE, sharedBy: project, field: "spec.address", description };

@@ -17,7 +17,7 @@
 export const OLDEST_RELEASE = "0.2.0";
 
 /** This program announces it. A peer that announces none has level 0. */
-export const FEATURE_LEVEL = 7;
+export const FEATURE_LEVEL = 8;
 
 interface UpgradeFeature {
   readonly level: number;
@@ -69,6 +69,12 @@ export const upgradeFeatures = {
     since: "0.3.0",
     reason:
       "A node of 0.2.0 reads a single volume only from the file of a detached one. So the backup of a job's volume waits there until the run has ended.",
+  },
+  stacks: {
+    level: 8,
+    since: "0.3.0",
+    reason:
+      "A server of 0.2.0 cannot list stacks, and as the leader it prunes all that an apply does not declare. So a client goes on without the stack, and a prune that spares services or data is refused while there is such a server.",
   },
 } as const satisfies Readonly<Record<string, UpgradeFeature>>;
 

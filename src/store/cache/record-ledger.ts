@@ -26,6 +26,7 @@ const finders: Partial<Record<RecordKind, (view: StoreView, ...parts: readonly s
   "image-versions": (view, name = "", digest = "") => ownedBy(view.earlierImages.get(versionKey(name, digest))?.value),
   backups: (view, targetId = "", backupId = "") => ownedBy(view.backups.inTargets.get(targetId)?.get(backupId)),
   "backup-jobs": (view, jobId = "") => ownedBy(view.backups.jobs.get(jobId)),
+  stacks: (view, project = "", hash = "") => ({ record: view.stacks.get(project)?.get(hash), project }),
   objects(view, kindName = "", project = "", name = "") {
     const kind = kindNamed(kindName);
     if (project !== TRASH) return { record: kind && view.object(kind, project, name), project };

@@ -4,7 +4,7 @@
  */
 import { randomBytes } from "node:crypto";
 import { create } from "@bufbuild/protobuf";
-import { addIn, deleteIn } from "#base/maps.ts";
+import { addIn, deleteIn, setOrDelete } from "#base/maps.ts";
 import { readCertificate } from "#certificate/read-certificate.ts";
 import { type NotifierStatus, NotifierStatusSchema } from "#gen/api/blixard/v1/notifier_pb.ts";
 import type { Problem, Silence } from "#gen/api/blixard/v1/problem_pb.ts";
@@ -49,6 +49,7 @@ import { createVmIndex } from "./vm-index.ts";
 import { dataHoldings, otherHoldersOf } from "./check-quota.ts";
 import { createRecordLedger } from "./record-ledger.ts";
 import { APPLIES, decodeApply, type StoredApply } from "../records/apply-record.ts";
+import { decodeStack, type StoredStack } from "../records/stack-record.ts";
 
 export interface StoreTables {
   readonly view: StoreView;
@@ -73,6 +74,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
   const ledger = createRecordLedger(() => view);
   const traceRules = new Map<string, TraceRule>();
   const applies = new Map<string, Versioned<StoredApply>>();
+  const stacks = new Map<string, Map<string, Versioned<StoredStack>>>();
   const problems = new Map<string, Versioned<Problem>>();
   const silences = new Map<string, Versioned<Silence>>();
   const notifierStatuses = new Map<string, NotifierStatus>();
@@ -99,6 +101,12 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     ...objectIndex.tables,
     ...backupIndex.tables,
     applies: recordsIn(applies, decodeApply, (id) => ({ kind: "object", of: APPLIES, ids: [id] })),
+    stacks(project, hash, entry) {
+      const inProject = stacks.get(project) ?? new Map<string, Versioned<StoredStack>>();
+      setOrDelete(inProject, hash, entry && decodeStack(entry));
+      setOrDelete(stacks, project, inProject.size === 0 ? undefined : inProject);
+      return undefined;
+    },
     problems: recordsIn(problems, problemCodec.decode, (id) => ({ kind: "object", of: PROBLEMS, ids: [id] })),
     silences: recordsIn(silences, silenceCodec.decode, (id) => ({ kind: "object", of: PROBLEMS, ids: [id] })),
     notifications: recordsIn(notifierStatuses, decodeNotifierStatus),
@@ -146,6 +154,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     growthOfRecord: ledger.growthOfRecord,
     traceRules,
     applies,
+    stacks,
     problems,
     silences,
     notifierStatuses,

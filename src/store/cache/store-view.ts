@@ -23,6 +23,7 @@ import type { Versioned } from "../records/record-codec.ts";
 import type { SortedItems } from "./sorted-set.ts";
 import type { SpareImage } from "./spare-images.ts";
 import type { StoredApply } from "../records/apply-record.ts";
+import type { StoredStack } from "../records/stack-record.ts";
 
 /** Changes of the cache name problems and silences as if they were objects of this kind. */
 export const PROBLEMS = "problems";
@@ -157,6 +158,8 @@ export interface StoreView extends KindView {
   readonly traceRules: ReadonlyMap<string, TraceRule>;
 
   readonly applies: ReadonlyMap<string, Versioned<StoredApply>>;
+  /** The keys are the project, and then the last part of the record's key. `control/stacks/` reads them. */
+  readonly stacks: ReadonlyMap<string, ReadonlyMap<string, Versioned<StoredStack>>>;
 
   /** Each time that a problem occurs has its own record. `control/problems/list-problems.ts` reads both tables. */
   readonly problems: ReadonlyMap<string, Versioned<Problem>>;

@@ -48,6 +48,7 @@ const partCounts = {
   "backup-listings": 1,
   applies: 1,
   "apply-parts": 3,
+  stacks: 2,
   problems: 1,
   silences: 1,
   notifications: 1,
@@ -98,11 +99,12 @@ export const traceRuleGuardKey = `${STORE_PREFIX}trace-rules`;
 export const quotaGuardKey = `${STORE_PREFIX}quota-guard`;
 /** The same for the passes of a reconciler that creates VMs. See `owner-writes.ts`. */
 export const passGuardKey = (reconciler: string): string => `${STORE_PREFIX}pass-guards/${reconciler}`;
-/** The same for new applies, of which a set has one at a time. */
+/** The same for new applies, of which a stack has one at a time. */
 export const applyGuardKey = `${STORE_PREFIX}apply-guard`;
 export const applyKey = (applyId: string): string => `${STORE_PREFIX}applies/${applyId}`;
 export const applyPartPrefix = (applyId: string, list: string): string =>
   `${STORE_PREFIX}apply-parts/${applyId}/${list}/`;
+export const stackKey = (project: string, hash: string): string => `${STORE_PREFIX}stacks/${project}/${hash}`;
 export const problemKey = (recordId: string): string => `${STORE_PREFIX}problems/${recordId}`;
 export const silenceKey = (silenceId: string): string => `${STORE_PREFIX}silences/${silenceId}`;
 export const notificationsKey = (notifierId: string): string => `${STORE_PREFIX}notifications/${notifierId}`;

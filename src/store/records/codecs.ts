@@ -3,7 +3,7 @@ import { BackupJobSchema, BackupSchema } from "#gen/api/blixard/v1/backup_pb.ts"
 import { BackupTargetStatusSchema } from "#gen/api/blixard/v1/backup_target_pb.ts";
 import { ObjectReferenceSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { ProblemSchema, SilenceSchema } from "#gen/api/blixard/v1/problem_pb.ts";
-import { ApplyPartRecordSchema, ApplyRecordSchema } from "#gen/store/blixard/store/v1/apply_pb.ts";
+import { ApplyPartRecordSchema, ApplyRecordSchema, StackRecordSchema } from "#gen/store/blixard/store/v1/apply_pb.ts";
 import { NotificationsRecordSchema } from "#gen/store/blixard/store/v1/notifier_pb.ts";
 import * as records from "#gen/store/blixard/store/v1/records_pb.ts";
 import { Secret } from "#base/secret.ts";
@@ -265,6 +265,7 @@ export const backupListingCodec = createMessageCodec(BackupTargetStatusSchema);
 
 export const applyCodec = createMessageCodec(ApplyRecordSchema);
 export const applyPartCodec = createMessageCodec(ApplyPartRecordSchema);
+export const stackCodec = createMessageCodec(StackRecordSchema);
 
 export const problemCodec = createMessageCodec(ProblemSchema);
 export const silenceCodec = createMessageCodec(SilenceSchema);

@@ -7,7 +7,7 @@ import { type DescField, type DescMessage, getOption } from "@bufbuild/protobuf"
 import { BinaryReader, BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
 import { secret } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { VmProgramSchema, VmSpecSchema } from "#gen/api/blixard/v1/vm_pb.ts";
-import { ApplyPartRecordSchema, ApplyRecordSchema } from "#gen/store/blixard/store/v1/apply_pb.ts";
+import { ApplyPartRecordSchema, ApplyRecordSchema, StackRecordSchema } from "#gen/store/blixard/store/v1/apply_pb.ts";
 import * as records from "#gen/store/blixard/store/v1/records_pb.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { placeholders } from "#model/secret/lost-settings.ts";
@@ -25,6 +25,7 @@ export const schemasWithSecrets: ReadonlyMap<RecordKind, DescMessage> = new Map<
   ["operations", records.OperationRecordSchema],
   ["applies", ApplyRecordSchema],
   ["apply-parts", ApplyPartRecordSchema],
+  ["stacks", StackRecordSchema],
 ]);
 export const prefixesWithSecrets = ["objects" as const, ...schemasWithSecrets.keys()].map(kindPrefix);
 

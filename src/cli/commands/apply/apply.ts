@@ -16,7 +16,6 @@ import { fromRpcError } from "#wire/rpc-error.ts";
 import { defineCommand, flag } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import { printable } from "../../output/text.ts";
-import { usageError } from "../../usage-error.ts";
 import { sendDeclaredMounts } from "../../vm/send-mounts.ts";
 import { waitForAnswer, waitOptions } from "../../wait.ts";
 import { consentOf, consentOptions, deletionOptions } from "./consent-options.ts";
@@ -149,31 +148,9 @@ async function readSources(context: CommandContext, given: FileRequest, verb: "a
     given.withImageVolumes === undefined
       ? given
       : await (await import("./image-volumes.ts")).addImageVolumes(context, given, verb);
-  await refuseLeftovers(context, request);
   if (request.tables.some(({ format, values }) => format.kind === "volume" && values["source"] !== undefined))
     await (await import("./move-data-in.ts")).moveDataIn(context, request, verb);
   return request;
-}
-
-/**
- * A service of a Compose file becomes another kind of object when it gets a volume, or shares one. Without `--prune`, the
- * former one would go on answering at the service's name. @throws BlixardError USAGE
- */
-async function refuseLeftovers({ node }: CommandContext, request: FileRequest): Promise<void> {
-  const { serviceNames, header } = request;
-  if (serviceNames === undefined || header.prune) return;
-  const { plan } = await node
-    .client(ApplyService)
-    .diff(messagesOf(request, { ...header, ...ACCEPTS_ALL, prune: true }));
-  const left = plan?.changes.find(
-    ({ action, kind, name }) =>
-      action === "delete" && ["vm", "group", "job"].includes(kind) && serviceNames.includes(name),
-  );
-  if (left === undefined) return;
-  usageError(
-    `${left.kind} ${left.name} would keep running beside what its service has become`,
-    "Add --prune to replace it. `blixard diff --prune` shows what that deletes.",
-  );
 }
 
 async function checkSources(context: CommandContext, request: FileRequest, { changes }: ApplyPlan): Promise<void> {
@@ -209,7 +186,7 @@ export const diff = defineCommand({
   answersWithExitCode: true,
   run: async (context, _arguments, options) => {
     const { node, printer } = context;
-    const request = await readSources(context, await readRequest(context, options), "diff");
+    const request = await readSources(context, await readRequest(context, { ...options, repeatsNotes: true }), "diff");
     const header = { ...request.header, ...ACCEPTS_ALL };
     const response = await node.client(ApplyService).diff(messagesOf(request, header));
     const { plan } = response;

@@ -2,7 +2,7 @@
 import { anyText, defineCommand, repeated } from "../../command.ts";
 import { convertCompose } from "../../compose/convert.ts";
 import { composeOptions, expandComposeFiles } from "../../compose/find-files.ts";
-import { readComposeFiles, readFilesLine } from "../../compose/load-compose.ts";
+import { readComposeFiles, readFilesLine } from "../../compose/read-files.ts";
 
 const WITHOUT_IMAGES =
   "No image was read. If that of a group declares a VOLUME, an apply of the Compose file adds a volume, which this output lacks.";

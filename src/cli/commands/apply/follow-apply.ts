@@ -14,7 +14,7 @@ import { kindNamed } from "#kinds/all-kinds.ts";
 import { hasEnded } from "#kinds/apply-state.ts";
 import { callsOf } from "#kinds/object-calls.ts";
 import { withCommandsIn } from "#model/project.ts";
-import { applyStateName, jobRunsText } from "#view/apply-texts.ts";
+import { applyStateName, applySubject, jobRunsText } from "#view/apply-texts.ts";
 import type { CommandContext } from "../../context.ts";
 import { showLastLines } from "../../log/last-lines.ts";
 import { printable } from "../../output/text.ts";
@@ -117,9 +117,9 @@ function createWatch(context: CommandContext, begun: Apply | undefined) {
   async function until(limit: TimeLimit, isEnough: (apply: Apply) => boolean): Promise<void> {
     const isOver = (now: Apply): boolean => (hasEnded(now) || isEnough(now)) && changes.length >= now.changeCount;
     if (apply === undefined || isOver(apply)) return;
-    const { id, file, projects } = apply;
+    const { id, projects } = apply;
     await waitFor(context, limit, {
-      name: file,
+      name: applySubject(apply),
       goal: "applied",
       hint: withCommandsIn(
         projects[0] ?? "",
@@ -164,7 +164,7 @@ async function throwFailure(context: CommandContext, apply: Apply): Promise<neve
   ];
   throw new BlixardError(
     Object.hasOwn(errorCodes, code) && code !== "CANCELLED" ? (code as ErrorCode) : "APPLY_FAILED",
-    `apply ${id} ${outcomes[state] ?? "has failed"}: ${message}`,
+    `apply ${id} of ${applySubject(apply)} ${outcomes[state] ?? "has failed"}: ${message}`,
     {
       hint: withCommandsIn(project || (projects[0] ?? ""), hints.filter(Boolean).join(" ")),
     },

@@ -8,9 +8,9 @@ import {
   type PlannedChange,
 } from "#gen/api/blixard/v1/apply_pb.ts";
 import { GetTraceResponseSchema, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
-import { applyProperties, applyReason, applyStateName, applyTitle } from "#view/apply-texts.ts";
+import { applyProperties, applyReason, applyStateName, applySubject, applyTitle } from "#view/apply-texts.ts";
 import { secondText } from "#view/time.ts";
-import { anyText, defineCommand, flag, repeated } from "../../command.ts";
+import { anyText, defineCommand, flag, repeated, textOption } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import { changeOptions, nodeOptions } from "../../node-options.ts";
 import { type Column, renderProperties } from "../../output/table.ts";
@@ -21,13 +21,14 @@ import { traceLines, waterfallOptions } from "../vm/trace.ts";
 import { consentOf, consentOptions } from "./consent-options.ts";
 import { followApply } from "./follow-apply.ts";
 import { changeLines, leftDataLines, summaryLine } from "./plan-view.ts";
+import { findStackOfFolder } from "./stack-of-folder.ts";
 
 const traceIdOf = ({ created }: Apply): string => created?.trace?.traceId ?? "";
 
 const columns: readonly Column<Apply>[] = [
   { title: "ID", value: ({ id }) => id },
   { title: "TIME", value: ({ created }) => secondText(created?.time) },
-  { title: "FILE", value: applyTitle },
+  { title: "STACK", value: applyTitle },
   { title: "AUTHOR", value: ({ created }) => created?.caller ?? "" },
   { title: "RESULT", value: applyStateName },
   { title: "TRACE", value: traceIdOf },
@@ -89,12 +90,13 @@ async function readApply({ node }: CommandContext, id: string) {
 }
 
 export const undo = defineCommand({
-  summary: "Takes the last apply of a project back.",
+  summary: "Takes the last apply of a stack back.",
   description:
     "All that it has changed returns to its earlier settings, without jobs and without a canary. What it has created is deleted. Data stays, and so does what somebody has changed since. The undo is an apply too, so a second one brings the changes back.",
-  arguments: { id: { description: "ID of the apply (default: the last one).", optional: true } },
+  arguments: { id: { description: "ID of the apply (default: the last one of the stack).", optional: true } },
   options: {
     ...waitOptions,
+    stack: textOption("NAME", "Name of the stack (default: that of this folder, or the only one of the project)."),
     dryRun: flag("Only show what would change."),
     replaceRootDisk: flag("Accept that VMs lose their persistent root disks to get their earlier images."),
     ...consentOptions,
@@ -105,18 +107,21 @@ export const undo = defineCommand({
   async run(context, { id = "" }, options) {
     const { node, io, printer } = context;
     const { dryRun, replaceRootDisk, operationId = io.randomHex(16) } = options;
-    const request = { id, operationId, dryRun, replaceRootDisk, ...consentOf(options) };
+    const { stack = "", project } = options;
+    const meant = id === "" && stack === "" ? await findStackOfFolder(context, project) : { stack };
+    const request = { ...meant, id, operationId, dryRun, replaceRootDisk, ...consentOf(options) };
     const response = await waitForAnswer(context, "the undo", (call) =>
       node.client(ApplyService).undoApply(request, call),
     );
     const { plan, apply } = response;
+    const subject = apply === undefined ? "" : applySubject(apply);
     if (!dryRun) {
-      await printer.note(`Undoing apply ${apply?.undoes || apply?.id} of ${printable(apply?.file ?? "")}.`);
+      await printer.note(`Undoing apply ${apply?.undoes || apply?.id} of ${printable(subject)}.`);
       return followApply(context, response, { ...options, isUndo: true });
     }
     const changes = plan?.changes ?? [];
     await printer.message(ApplyResponseSchema, response, () => [
-      printable(`This would undo apply ${apply?.id} of ${apply?.file} by ${apply?.created?.caller}:`),
+      printable(`This would undo apply ${apply?.id} of ${subject} by ${apply?.created?.caller}:`),
       ...changes.flatMap((change) => changeLines(change, printer.style)),
       summaryLine(changes, plan?.unchanged ?? 0, "planned"),
       ...leftDataLines(changes, "undo"),

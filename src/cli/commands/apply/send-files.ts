@@ -1,34 +1,23 @@
 /** `diff` and `apply` share this code: their options, the request, and its problems as places in the files. */
-import { hash } from "node:crypto";
-import { hostname } from "node:os";
-import { basename, dirname, resolve } from "node:path";
-import { create, toBinary } from "@bufbuild/protobuf";
+import { create, type DescMessage, type MessageShape, toBinary } from "@bufbuild/protobuf";
 import {
   type ApplyHeader,
   ApplyHeaderSchema,
   type ApplyPlan,
   type ApplyProblem,
   ApplyService,
-  type Declaration,
   DeclarationSchema,
 } from "#gen/api/blixard/v1/apply_pb.ts";
+import { StackServiceSchema } from "#gen/api/blixard/v1/stack_pb.ts";
 import { BlixardError, type ErrorCode, errorCodes } from "#base/errors.ts";
 import { formatPlace, MAXIMUM_SHOWN_PROBLEMS } from "#config/problem.ts";
 import { countText } from "#view/counts.ts";
 import { anyText, flag, type OptionValues, repeated } from "../../command.ts";
 import { composeOptions, findComposeFiles } from "../../compose/find-files.ts";
-import type { ComposeChoice } from "../../compose/load-compose.ts";
+import type { LoadChoice } from "../../compose/load-compose.ts";
 import type { CommandContext } from "../../context.ts";
-import {
-  fileError,
-  keyOf,
-  type LoadedFiles,
-  loadFiles,
-  placeOf,
-  STANDARD_INPUT,
-  withHint,
-} from "../../file/read-file.ts";
-import { findRepositoryPath } from "../../file/repository-path.ts";
+import { fileError, keyOf, type LoadedFiles, loadFiles, placeOf, withHint } from "../../file/read-file.ts";
+import { findPlace, placeOfInput, STANDARD_INPUT } from "../../file/file-place.ts";
 import { nodeOptions } from "../../node-options.ts";
 import { usageError } from "../../usage-error.ts";
 
@@ -44,7 +33,8 @@ export const fileOptions = {
   ...nodeOptions,
 };
 
-export type FileChoice = OptionValues<typeof fileOptions> & Pick<ComposeChoice, "sources">;
+export type FileChoice = Omit<OptionValues<typeof fileOptions>, "projectName"> &
+  Pick<LoadChoice, "sources" | "projectName" | "only" | "repeatsNotes">;
 
 export interface FileRequest extends LoadedFiles {
   readonly header: ApplyHeader;
@@ -65,22 +55,15 @@ export async function readRequest(context: CommandContext, options: FileChoice):
       nameless.map((table) => ({ place: placeOf(table, ""), message: `this [[${table.format.kind}]] needs "name"` })),
     );
   }
+  if (loaded.header !== undefined) return { ...loaded, header: { ...loaded.header, prune } };
   const [set = "", otherSet] = new Set(files.flatMap((each) => each.set ?? []));
   if (otherSet !== undefined) usageError(`${path} has the sets "${set}" and "${otherSet}"`, "Give a folder one set.");
   const isInput = path === STANDARD_INPUT && options.file[0] === "-";
   if (isInput && prune && set === "") {
     usageError("--prune cannot know what the standard input has created before", 'Begin it with `set = "NAME"`.');
   }
-  const name = isInput ? path : `${basename(resolve(path))}${isFolder ? "/" : ""}`;
-  // In another project, the file counts as another one, so that neither prunes what the other has created.
-  const origin = loaded.movedTo === undefined ? hostname() : `${hostname()}:${loaded.movedTo}`;
-  const locate = (place: string): string => (isInput ? "" : shortHash(`${origin}:${place}`));
-  const location = locate(resolve(path));
-  const folderLocation = isFolder ? "" : locate(dirname(resolve(path)));
-  const inRepository = isInput ? undefined : await findRepositoryPath(resolve(path), isFolder);
-  const repositoryLocation = inRepository === undefined ? "" : shortHash(inRepository);
-  const header = create(ApplyHeaderSchema, { name, set, location, folderLocation, repositoryLocation, prune });
-  return { ...loaded, header };
+  const place = isInput ? placeOfInput : await findPlace(path, isFolder, loaded.movedTo);
+  return { ...loaded, header: create(ApplyHeaderSchema, { ...place, set, prune }) };
 }
 
 async function loadAnyFiles(context: CommandContext, options: FileChoice): Promise<LoadedFiles> {
@@ -93,35 +76,43 @@ async function loadAnyFiles(context: CommandContext, options: FileChoice): Promi
       return (await context.node.client(ApplyService).diff(messagesOf({ tables }, header))).plan?.problems ?? [];
     });
   }
-  if (profile.length + envFile.length > 0)
+  if (profile.length + envFile.length > 0 || options.projectName !== undefined)
     usageError(
-      "--profile and --env-file are for Compose files",
+      "--profile, --env-file and --project-name are for Compose files",
       "Leave them out, or give a file such as compose.yaml.",
     );
   return loadFiles(file[0] ?? usageError("there is no file", "Give a file or a folder with -f."), context, project);
 }
 
-function shortHash(text: string): string {
-  return hash("sha256", text).slice(0, 12);
+/** The messages of a request. */
+export async function* messagesOf(
+  { tables, services = [] }: Pick<LoadedFiles, "tables" | "services">,
+  header: ApplyHeader,
+) {
+  yield { message: { case: "header", value: header } } as const;
+  for (const items of inBatches(
+    DeclarationSchema,
+    tables.map(({ declaration }) => declaration),
+  ))
+    yield { message: { case: "declarations", value: { items } } } as const;
+  for (const some of inBatches(StackServiceSchema, services))
+    yield { message: { case: "declarations", value: { services: some } } } as const;
 }
 
-/** The messages of a request. */
-export async function* messagesOf({ tables }: Pick<LoadedFiles, "tables">, header: ApplyHeader) {
-  yield { message: { case: "header", value: header } } as const;
-  const batchOf = (items: Declaration[]) => ({ message: { case: "declarations", value: { items } } }) as const;
-  let items: Declaration[] = [];
+function* inBatches<Schema extends DescMessage>(schema: Schema, all: readonly MessageShape<Schema>[]) {
+  let batch: MessageShape<Schema>[] = [];
   let bytes = 0;
-  for (const { declaration } of tables) {
-    const { length } = toBinary(DeclarationSchema, declaration);
-    if (bytes + length > BATCH_BYTES && items.length > 0) {
-      yield batchOf(items);
-      items = [];
+  for (const item of all) {
+    const { length } = toBinary(schema, item);
+    if (bytes + length > BATCH_BYTES && batch.length > 0) {
+      yield batch;
+      batch = [];
       bytes = 0;
     }
-    items.push(declaration);
+    batch.push(item);
     bytes += length;
   }
-  if (items.length > 0) yield batchOf(items);
+  if (batch.length > 0) yield batch;
 }
 
 /** @throws BlixardError with the code of the first problem */

@@ -14,6 +14,7 @@ import { parseYamlDocuments, type YamlNode } from "#config/yaml-documents.ts";
 
 import { readEnvFiles } from "../../vm/env-file.ts";
 import { defaultEnvFileIn, type EnvFileChoice, findEnvFiles } from "../find-env-files.ts";
+import { withDependencies } from "./dependencies.ts";
 import { topKeys } from "./keys.ts";
 import { readScalar } from "./scalars.ts";
 import { isAddress, type Keys, read, type Reading, section, text as textShape } from "./shapes.ts";
@@ -40,13 +41,21 @@ export interface ProjectRequest extends EnvFileChoice {
   readonly projectName?: string | undefined;
   /** It replaces the folder of the first file. */
   readonly projectDirectory?: string | undefined;
+  /** These services count, with those that they need, also if their profiles are not chosen. */
+  readonly furtherServices?: readonly string[] | undefined;
 }
 
 export interface Project {
   readonly name: string;
+  /** A name is chosen if an option, a variable or a further file gives it. */
+  readonly nameSource: "folder" | "file" | "chosen";
   readonly directory: string;
-  /** It has only the services of the chosen profiles. */
+  /** It has only the services of the chosen profiles, and the further ones of the request. */
   readonly root: Value;
+  /** Has the services and the jobs of all profiles. */
+  readonly allServices: ReadonlyMap<string, Value>;
+  /** These have no profile, or a chosen one. */
+  readonly activeServices: readonly string[];
   /** Those of the shell and of `envFiles`. */
   readonly variables: Environment;
   /** A later one overrides an earlier one. */
@@ -76,8 +85,10 @@ export function loadProject(request: ProjectRequest, report: Report): Project {
   // The TOML names these files too, and reading it reports what is wrong with them.
   const variables = groups.reduce((outer, paths) => readVariables(outer, paths, top, new Report()), environment);
   const loader = new Loader(report);
-  const named =
-    request.projectName || variables[NAME_VARIABLE] || loader.findName(files, { directory, variables, includers: [] });
+  const given = request.projectName || variables[NAME_VARIABLE];
+  const written = given ? undefined : loader.findName(files, { directory, variables, includers: [] });
+  const named = given || written?.name;
+  const nameSource = named ? (written?.isFixed ? "file" : "chosen") : "folder";
   const name = (named || basename(directory)).toLowerCase().replaceAll(/[^a-z0-9_-]/g, "");
   // All projects with such a name would share their volumes.
   if (!/[a-z0-9]/.test(name))
@@ -89,9 +100,13 @@ export function loadProject(request: ProjectRequest, report: Report): Project {
     const own = textsOf(service, "profiles");
     return own.length === 0 || chosen.has("*") || own.some((profile) => chosen.has(profile));
   };
-  const root = mapServices(merged ?? top, (services) => services.filter(([, service]) => isActive(service)));
+  const allServices = new Map(SECTIONS_WITH_SERVICES.flatMap((sectionName) => entriesOf(merged, sectionName)));
+  const activeServices = [...allServices].filter(([, service]) => isActive(service)).map(([key]) => key);
+  const counting = new Set([...activeServices, ...withDependencies({ allServices }, request.furtherServices ?? [])]);
+  const root = mapServices(merged ?? top, (services) => services.filter(([key]) => counting.has(key)));
   reportFates(root, topKeys, report);
-  return { name, directory, root, variables, envFiles, paths: [...loader.paths, ...envFiles.map(shownPath)] };
+  const paths = [...loader.paths, ...envFiles.map(shownPath)];
+  return { name, nameSource, directory, root, allServices, activeServices, variables, envFiles, paths };
 }
 
 function placeIn(file: string, position: Position) {
@@ -100,7 +115,7 @@ function placeIn(file: string, position: Position) {
 
 function readVariables(outer: Environment, paths: readonly string[], origin: Origin, report: Report): Environment {
   try {
-    const context = { directory: ".", environment: outer, warn: (text: string) => report.note(origin, text) };
+    const context = { directory: ".", environment: outer, warn: (text: string) => report.warn(origin, text) };
     return { ...readEnvFiles(paths.map(shownPath), context), ...outer };
   } catch (error) {
     report.refuse(origin, messageWithHint(error));
@@ -143,16 +158,20 @@ class Loader {
     return this.#documents.keys();
   }
 
-  /** Other values may use the name, so it is read before them. The last one counts. */
-  findName(files: readonly SourceFile[], scope: Scope): string {
-    const names = files.flatMap((file) =>
+  /** Other values may use the name, so it is read before them. The last one counts. It is fixed if no choice can change it. */
+  findName(
+    files: readonly SourceFile[],
+    scope: Scope,
+  ): { readonly name: string; readonly isFixed: boolean } | undefined {
+    const names = files.flatMap((file, index) =>
       this.#parse(file).map((document) => {
         const node = document.kind === "map" ? document.entries.get("name")?.node : undefined;
         const reading = readingOf(file, scope, new Report());
-        return node && textOf(read(textShape, node, { place: reading.placeAt(node.at), key: "name" }, reading));
+        const name = textOf(node && read(textShape, node, { place: reading.placeAt(node.at), key: "name" }, reading));
+        return { name, isFixed: index === 0 && node?.kind === "string" && !node.value.includes("$") };
       }),
     );
-    return names.findLast(Boolean) ?? "";
+    return names.findLast(({ name }) => name !== "");
   }
 
   /** Returns nothing of a project beyond a limit. What is left of it would only cause further, false problems. */
@@ -292,7 +311,7 @@ function readingOf({ path }: SourceFile, { directory, variables }: Scope, report
       interpolateText(template, {
         valueOf: (name) => (Object.hasOwn(variables, name) ? variables[name] : undefined),
         isHidden: (name) => name !== NAME_VARIABLE,
-        onUnset: (name) => report.note(origin, `the variable ${name} is not set, so it stands for an empty text`),
+        onUnset: (name) => report.warn(origin, `the variable ${name} is not set, so it stands for an empty text`),
       }),
   };
 }

@@ -245,7 +245,7 @@ export const command: Shape = replaced((node, origin, reading) => {
   const { words, isCut } = splitCommand(line);
   if (isCut) {
     const advice = "For a shell, write sh -c '…'.";
-    reading.report.note(origin, `as in Compose, the command ends before its first ; & | < or >. ${advice}`);
+    reading.report.warn(origin, `as in Compose, the command ends before its first ; & | < or >. ${advice}`);
   }
   return { ...origin, items: words.map((word) => withText(origin, word)) };
 });

@@ -26,6 +26,7 @@ export interface Value extends Origin {
 export class Report {
   readonly #problems = new Map<string, Problem>();
   readonly #notes = new Map<string, Problem[]>();
+  readonly #lasting = new Set<string>();
 
   get problems(): readonly Problem[] {
     return [...this.#problems.values()];
@@ -46,6 +47,17 @@ export class Report {
   refuse({ place, key }: Origin, message: string): undefined {
     this.add({ place, ...(key !== "" && { key }), message });
     return undefined;
+  }
+
+  /** Returns whether each apply should repeat the note. */
+  isLasting({ message }: Problem): boolean {
+    return this.#lasting.has(message);
+  }
+
+  /** Notes a likely mistake. Any other note explains a difference from Docker, and an apply shows it only once. */
+  warn(origin: Origin, message: string): undefined {
+    this.#lasting.add(message);
+    return this.note(origin, message);
   }
 
   note({ place, key }: Origin, message: string): undefined {

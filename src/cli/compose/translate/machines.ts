@@ -9,9 +9,10 @@
 import { listFirst } from "#model/names.ts";
 import { MAIN_PROGRAM } from "#model/program-names.ts";
 import { MAXIMUM_PROGRAMS } from "#model/vm/vm-programs.ts";
+import { networkOwnerOf } from "../read/dependencies.ts";
 import type { Mount } from "./mounts.ts";
 import { objectName, programName } from "./names.ts";
-import { type Condition, networkOwnerOf, reachableFrom, type Service } from "./services.ts";
+import { type Condition, reachableFrom, type Service } from "./services.ts";
 import type { Translation } from "./translation.ts";
 
 export interface Machine {

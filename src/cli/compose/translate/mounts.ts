@@ -11,7 +11,7 @@ import { namedVolumeName, pathVolumeName } from "./names.ts";
 import type { Service } from "./services.ts";
 import type { Translation } from "./translation.ts";
 
-export type Mount = { readonly path: string; readonly origin: Origin } & (
+export type Mount = { readonly path: string; readonly origin: Value } & (
   | { readonly kind: "volume"; readonly name: string }
   | { readonly kind: "files"; readonly source: string; readonly isReadOnly: boolean }
   | { readonly kind: "tmpfs"; readonly options: readonly string[] }

@@ -1,13 +1,14 @@
 /** A VM has one network, so a project has one too. Its rules keep apart the services that share no network of the file. */
 import { unlessThrown } from "#base/errors.ts";
 import { OUTSIDE } from "#model/network/network-texts.ts";
+import { SERVICE_LABEL } from "#model/compose-labels.ts";
 import { vmFields } from "#model/vm/vm-fields.ts";
+import { networkOwnerOf } from "../read/dependencies.ts";
 import { entriesOf, flagOf, itemsOf, textOf, textsOf, type Value, valueAt } from "../read/value.ts";
 import type { Machine } from "./machines.ts";
 import { externalNameOf } from "./mounts.ts";
 import { objectName } from "./names.ts";
-import { SERVICE_LABEL } from "#model/compose-labels.ts";
-import { networkOwnerOf, type Service } from "./services.ts";
+import type { Service } from "./services.ts";
 import type { Table } from "./tables.ts";
 import type { Translation } from "./translation.ts";
 
@@ -88,8 +89,10 @@ function declareRules(translation: Translation, members: readonly Member[], netw
       `${label}=true`,
     );
   }
-  for (const { machine } of members.filter(({ hasClients }) => hasClients))
+  for (const { machine } of members.filter(({ hasClients }) => hasClients)) {
     declare(`${machine.name}-clients`, machine.services[0].value, OUTSIDE, `${SERVICE_LABEL}=${machine.name}`);
+    translation.attribute(machine.services[0].name, "rule", `${machine.name}-clients`);
+  }
 }
 
 /** Returns every name by which Docker would find one of the machine's services. */

@@ -28,7 +28,12 @@ export interface Port extends PublishedPort {
 
 export function readPorts(translation: Translation, service: Service): readonly Port[] {
   const ports = entriesOf(service.value, "ports").flatMap(([, origin]) =>
-    readPort(translation, origin).map((port) => ({ ...port, service, origin })),
+    readPort(translation, origin).map((port) => ({
+      ...port,
+      hostPort: hostPortOf(translation, port),
+      service,
+      origin,
+    })),
   );
   // `127.0.0.1` and `::1` have become the same.
   return [
@@ -36,6 +41,10 @@ export function readPorts(translation: Translation, service: Service): readonly 
       ports.map((port) => [`${port.hostAddress} ${port.hostPort} ${port.guestPort} ${port.protocol}`, port]),
     ).values(),
   ];
+}
+
+function hostPortOf(translation: Translation, { hostAddress, hostPort, protocol }: PublishedPort): number {
+  return hostPort === 0 ? 0 : Number(translation.substituteFor(`${hostAddress}:${hostPort}/${protocol}`) ?? hostPort);
 }
 
 function readPort({ report }: Translation, port: Value): readonly PublishedPort[] {
@@ -78,6 +87,7 @@ export function refuseSharedPorts({ report }: Translation, ports: readonly Port[
 }
 
 function declareService(translation: Translation, machine: Machine, suffix: string, origin: Origin): Table {
+  translation.attribute(machine.services[0].name, "service", `${machine.name}-${suffix}`);
   const table = translation.declare("service", `${machine.name}-${suffix}`, origin, machine.name);
   table.set("network", translation.prefix);
   table.set("select", `${SERVICE_LABEL}=${machine.name}`);
@@ -115,26 +125,37 @@ export function declareRoutes(translation: Translation, machine: Machine): boole
   );
   const ports = new Set<number>();
   for (const { service, route } of routes) {
-    const [host, isRedirect] = [textOf(route, "host"), valueAt(route, "redirect") !== undefined];
+    const [written, path] = [textOf(route, "host"), textOf(route, "path")];
+    const substituteFor = (name: string) =>
+      translation.substituteFor(`${name.toLowerCase()}${path.replace(/\/$/, "") || "/"}`);
+    const [host, isRedirect] = [substituteFor(written) ?? written, valueAt(route, "redirect") !== undefined];
+    const writtenAliases = [textOf(route, "alias"), ...textsOf(route, "alias")].filter(Boolean);
+    const aliases = writtenAliases.map((alias) => substituteFor(alias) ?? alias);
+    // The certificate and the floating address of the first stack do not suit other names.
+    const isSubstituted = host !== written || aliases.some((alias) => !writtenAliases.includes(alias));
+    const replacedKeys = ["host", "port", "https", ...(isSubstituted ? ["alias", "certificate", "address"] : [])];
     const port = numberOf(route, "port") ?? onlyPortOf(service.value);
     if (host === "") report.refuse(route, 'a route needs "host"');
-    const table = translation.declare("route", objectName(prefix, host, textOf(route, "path")), route);
+    const table = translation.declare("route", objectName(prefix, host, path), route);
+    translation.attribute(service.name, "route", objectName(prefix, host, path));
     table.set("host", host);
+    if (isSubstituted) table.set("alias", aliases);
     if (port !== undefined && !isRedirect) {
       declareService(translation, machine, "routes", route).set("port", [...ports.add(port)]);
       table.set("service", `${machine.name}-routes`);
       table.set("port", port);
     } else if (!isRedirect)
       report.refuse(route, "the port of the program is not clear. Write { host: NAME, port: NUMBER }.");
-    if (flagOf(route, "https") !== false && valueAt(route, "certificate") === undefined) {
-      const hosts = [host, textOf(route, "alias"), ...textsOf(route, "alias")].filter(Boolean);
+    if (flagOf(route, "https") !== false && (isSubstituted || valueAt(route, "certificate") === undefined)) {
+      const hosts = [host, ...aliases];
+      translation.attribute(service.name, "certificate", objectName(prefix, host));
       translation.declare("certificate", objectName(prefix, host), route, hosts.join()).set("hosts", hosts);
       table.set("certificate", objectName(prefix, host));
     }
     translation.passOn(
       "route",
       table,
-      entriesOf(route).filter(([name]) => !["host", "port", "https"].includes(name)),
+      entriesOf(route).filter(([name]) => !replacedKeys.includes(name)),
     );
   }
   return routes.length > 0;

@@ -1,4 +1,5 @@
 /** The services of a project, with what they wait for and whether they keep running. Pure. */
+import { dependenciesOf } from "../read/dependencies.ts";
 import { EXTENSION } from "../read/shapes.ts";
 import { entriesOf, flagOf, itemsOf, numberOf, type Origin, textOf, type Value, valueAt } from "../read/value.ts";
 import type { Translation } from "./translation.ts";
@@ -75,18 +76,8 @@ export function reachableFrom<T>(edges: ReadonlyMap<T, readonly T[]>): (start: T
     });
 }
 
-/** Returns the service whose network this one uses, as in `network_mode: service:db`. */
-export function networkOwnerOf(value: Value): string | undefined {
-  return /^service:(.*)$/.exec(textOf(value, "network_mode"))?.[1];
-}
-
 function readDependencies({ report }: Translation, value: Value, names: ReadonlySet<string>): readonly Dependency[] {
-  const owner = networkOwnerOf(value);
-  const implied = [...itemsOf(value, "links"), ...itemsOf(value, "volumes_from")]
-    .map((item) => [textOf(item).split(":", 1)[0] ?? "", item] as const)
-    .filter(([name]) => name !== "container");
-  const shared = owner === undefined ? [] : [[owner, valueAt(value, "network_mode") ?? value] as const];
-  return [...new Map([...implied, ...shared, ...entriesOf(value, "depends_on")])].flatMap(([name, origin]) => {
+  return [...dependenciesOf(value)].flatMap(([name, origin]) => {
     if (names.has(name)) return { name, origin, condition: CONDITIONS[textOf(origin, "condition")] ?? "started" };
     if (flagOf(origin, "required") !== false)
       report.refuse(origin, `there is no service "${name}". Add it, or choose its profile with --profile.`);

@@ -1,4 +1,5 @@
 /** Translates a Compose project into the tables of a TOML file. Begin here. */
+import type { StackService } from "#gen/api/blixard/v1/stack_pb.ts";
 import { formatDuration, parseSize } from "#base/quantity.ts";
 import { DATA_LABEL, SERVICE_LABEL } from "#model/compose-labels.ts";
 import { FOREIGN_VOLUMES } from "#model/vm/program-data.ts";
@@ -16,6 +17,7 @@ import { aliasesOf, declareNetwork, extraHostsOf, hostnameOf, isSealed, type Mem
 import { declareRoutes, type Port, publishByServices, publishedText, readPorts, refuseSharedPorts } from "./ports.ts";
 import { addCheck, addProgram, wholeMebibytes } from "./programs.ts";
 import { type Condition, readServices, restartsAlways, restartsOnFailure, type Service } from "./services.ts";
+import { type DeclaredMachine, stackServicesOf } from "./stack-services.ts";
 import { type Line, Table } from "./tables.ts";
 import type { Translation } from "./translation.ts";
 import { addGrants, addVariables } from "./variables.ts";
@@ -38,17 +40,18 @@ interface Plans {
 
 type Kind = "group" | "vm" | "job";
 
-export function translate(translation: Translation): Iterable<Line> {
+export function translate(translation: Translation): {
+  readonly lines: Iterable<Line>;
+  readonly services: readonly StackService[];
+} {
   const { project, prefix, settings } = translation;
   const services = readServices(translation);
   const images = declareImages(translation, services);
   const mounts = planMounts(translation, services, images);
   const machines = planMachines(translation, services, mounts);
   const plans = { services, mounts, images, order: planOrder(machines) };
-  declareNetwork(
-    translation,
-    machines.map((machine) => declareMachine(translation, machine, plans)),
-  );
+  const declared = machines.map((machine) => declareMachine(translation, machine, plans));
+  declareNetwork(translation, declared);
   declareBackup(translation, prefix, `${DATA_LABEL}=${prefix}`, valueAt(settings, "backup"));
   for (const [kind, list] of otherSettings(settings, projectSettingKeys)) declareOthers(translation, kind, list);
   const top = new Table(project.root, {
@@ -56,7 +59,7 @@ export function translate(translation: Translation): Iterable<Line> {
     env_file: project.envFiles.map((path) => translation.pathOf(path)),
   });
   top.set("default_project", textOf(settings, "project"), valueAt(settings, "project"));
-  return linesOf(translation, top);
+  return { lines: linesOf(translation, top), services: stackServicesOf(translation, declared, plans) };
 }
 
 function* linesOf(translation: Translation, top: Table): Iterable<Line> {
@@ -84,7 +87,7 @@ function declareBackup(translation: Translation, name: string, select: string, s
   translation.passOn("backup-policy", table, entriesOf(settings));
 }
 
-function declareMachine(translation: Translation, machine: Machine, plans: Plans): Member {
+function declareMachine(translation: Translation, machine: Machine, plans: Plans): Member & DeclaredMachine {
   const { prefix, report } = translation;
   const { name, services, isJob, hasVolumes } = machine;
   const [main] = services;
@@ -118,8 +121,9 @@ function declareMachine(translation: Translation, machine: Machine, plans: Plans
     const backup = valueAt(settings, "backup");
     if (backup !== undefined && !hasVolumes) report.refuse(backup, "the service has no volume to back up");
     declareBackup(translation, objectName(prefix, service), `${SERVICE_LABEL}=${name}`, backup);
+    if (backup !== undefined) translation.attribute(service, "backup-policy", objectName(prefix, service));
   }
-  return { machine, table, networks, hasClients: hasRoutes || ports.length > 0 };
+  return { machine, kind, ports, table, networks, hasClients: hasRoutes || ports.length > 0 };
 }
 
 /** A group would start a program again that has completed, and a job would wait for one that lasts. A VM suits both. */
@@ -132,7 +136,7 @@ function staysStopped({ options, report, optionalVms }: Translation, { name, ser
     optionalVms.add(name);
     return true;
   }
-  report.note(
+  report.warn(
     valueAt(value, "restart") ?? value,
     `the group ${name} starts its program again also when that has completed. --prune replaces it with a VM, which stays stopped. To keep the group, set x-blixard.job: false`,
   );
@@ -260,7 +264,7 @@ function addPrograms(
     const { name, value, role } = service;
     const own = service === main ? table : table.child("programs").child(programName(name), value);
     own.set("image", images.get(service), valueAt(value, "image"));
-    const grants = addGrants(translation, value, own);
+    const grants = addGrants(translation, service, own);
     modes.push(...grants.modes);
     addProgram(translation, service, [...(mounts.get(service) ?? []), ...grants.files], own);
     addVariables(translation, value, own);

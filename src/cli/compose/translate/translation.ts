@@ -1,5 +1,6 @@
 /** What all steps of a translation share: the project, the report, and the tables that they add. */
 import { dirname, isAbsolute, relative, resolve, sep } from "node:path";
+import type { Stack } from "#gen/api/blixard/v1/stack_pb.ts";
 import { MAXIMUM_SUBSTITUTIONS } from "#config/read-section.ts";
 import { escapeReferences } from "#model/applied.ts";
 import { tableFormats } from "../../file/file-format.ts";
@@ -19,6 +20,15 @@ export interface TranslationOptions {
   readonly imageVolumes?: ReadonlyMap<string, readonly string[]> | undefined;
   /** The cluster has these `optionalVms` as groups, which stay. */
   readonly keptGroups?: ReadonlySet<string> | undefined;
+  /** The cluster has this stack of the project now. */
+  readonly stack?: Stack | undefined;
+  /** See `ListStacksResponse.substitutes`. */
+  readonly substitutes?: Readonly<Record<string, string>> | undefined;
+}
+
+interface ObjectOfService {
+  readonly kind: string;
+  readonly name: string;
 }
 
 export class Translation {
@@ -32,6 +42,9 @@ export class Translation {
   readonly madeVariables = new Map<string, string>();
   /** These VMs would be groups without `restart: on-failure`. */
   readonly optionalVms = new Set<string>();
+  /** See `ListStacksRequest.addresses`. */
+  readonly addresses = new Set<string>();
+  readonly #objects = new Map<string, Map<string, ObjectOfService>>();
   readonly #tables = new Map<string, { readonly kind: string; readonly identity: string; readonly table: Table }>();
 
   constructor(project: Project, report: Report, options: TranslationOptions) {
@@ -62,6 +75,22 @@ export class Translation {
         `its ${kind} would be named ${name}, like that of ${entry.table.origin.key}. Rename one.`,
       );
     return entry.table;
+  }
+
+  /** Records that the object exists because of a key of the service. */
+  attribute(service: string, kind: string, name: string): void {
+    this.#objects.getOrInsertComputed(service, () => new Map()).set(`${kind} ${name}`, { kind, name });
+  }
+
+  objectsOf(service: string): readonly ObjectOfService[] {
+    return [...(this.#objects.get(service)?.values() ?? [])];
+  }
+
+  /** Returns the port or the host name that a second stack of the application has in place of this address. */
+  substituteFor(address: string): string | undefined {
+    this.addresses.add(address);
+    const { substitutes = {} } = this.options;
+    return Object.hasOwn(substitutes, address) ? substitutes[address] : undefined;
   }
 
   /** A relative path stays valid in another checkout. One that leaves the project's surroundings stays absolute. */

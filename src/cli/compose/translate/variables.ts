@@ -8,6 +8,7 @@ import { entriesOf, flagOf, type Origin, textOf, type Value, valueAt } from "../
 import { inspectPath } from "./local-paths.ts";
 import { externalNameOf, type Mount } from "./mounts.ts";
 import { objectName } from "./names.ts";
+import type { Service } from "./services.ts";
 import type { Item, Table } from "./tables.ts";
 import type { Translation } from "./translation.ts";
 
@@ -79,7 +80,11 @@ export interface Grants {
 const FOLDERS = { secrets: "/run/secrets", configs: "/" };
 
 /** Declares the secrets, and gives them to the table. */
-export function addGrants(translation: Translation, service: Value, table: Table): Grants {
+export function addGrants(
+  translation: Translation,
+  { name: serviceName, value: service }: Service,
+  table: Table,
+): Grants {
   const files: Mount[] = [];
   const modes: string[] = [];
   for (const [section, folder] of Object.entries(FOLDERS)) {
@@ -97,7 +102,10 @@ export function addGrants(translation: Translation, service: Value, table: Table
           external === undefined
             ? objectName(translation.prefix, key, ...(section === "configs" ? ["config"] : []))
             : objectName(external);
-        if (external === undefined) declareSecret(translation, name, declared);
+        if (external === undefined) {
+          declareSecret(translation, name, declared);
+          translation.attribute(serviceName, "secret", name);
+        }
         table.set("secrets", new Map([[path, name]]), origin);
         const mode = textOf(origin, "mode") || (section === "configs" ? "444" : "");
         if (mode !== "") modes.push(`${path}=${mode.padStart(3, "0").slice(-3)}`);

@@ -7,13 +7,14 @@ import { applyKey } from "#store/kv/keys.ts";
 import { abandonApply } from "#store/repositories/apply-repository.ts";
 import { unchanged } from "#store/writes/transaction-parts.ts";
 import { outdated } from "#store/writes/with-conditions.ts";
+import { applySubject } from "#view/apply-texts.ts";
 import { traceContextFromMessage } from "#wire/common-codec.ts";
 import type { Expiry } from "../../loop/expiry.ts";
 import { joinOutcomes, nothingDone, outcomeOf, type PassOutcome, type Reconciler } from "../../loop/reconciler.ts";
 import { createEraser, kindsWithSecrets } from "./erase-deleted.ts";
 import { type ApplyPorts, type JournalOptions, openJournal } from "./journal.ts";
 import type { Judge } from "./judge-objects.ts";
-import { findDueApplies, planForgetting } from "./plan-history.ts";
+import { findDueApplies, planForgetting, planForgettingStacks } from "./plan-history.ts";
 import { runApply } from "./run-apply.ts";
 import { isDefect, mayPass } from "./write-steps.ts";
 
@@ -65,7 +66,7 @@ export function createApplyReconciler(options: ApplyReconcilerOptions) {
     const reason = `the leader cannot carry it out: ${message}`;
     const success = abandonApply(stored.value, reason, clock.now());
     if ((await transactInTerm(store, term, success, [unchanged(applyKey(id), stored)])) === undefined) throw outdated();
-    telemetry.logger.warn(`apply ${id} of ${stored.value.apply.file} has failed: ${reason}`, {});
+    telemetry.logger.warn(`apply ${id} of ${applySubject(stored.value.apply)} has failed: ${reason}`, {});
   }
 
   function keepRunning(ports: ApplyPorts, term: LeaderTerm, id: string): void {
@@ -113,7 +114,7 @@ export function createApplyReconciler(options: ApplyReconcilerOptions) {
         running.has(id) && view().applies.get(id)?.value.apply.endTime === undefined;
       if (objectIds?.values().every(isProgress) === true) return nothingDone;
       const outcomes: PassOutcome[] = [];
-      for (const { compare, success } of planForgetting(view(), expiry))
+      for (const { compare, success } of [...planForgetting(view(), expiry), ...planForgettingStacks(view(), expiry)])
         outcomes.push(outcomeOf(await transactInTerm(store, term, success, compare), { forgotten: 1 }));
       for (const { compare, success } of await eraser.plan(objectIds, term.signal))
         outcomes.push(outcomeOf(await transactInTerm(store, term, success, compare), { forgotten: 1 }));

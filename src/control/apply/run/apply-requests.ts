@@ -4,6 +4,7 @@
 import { createHash, hash } from "node:crypto";
 import { create, toBinary } from "@bufbuild/protobuf";
 import {
+  type Apply,
   ApplyFailureSchema,
   type ApplyHeader,
   ApplyHeaderSchema,
@@ -23,6 +24,7 @@ import { hasEnded, isRunning } from "#kinds/apply-state.ts";
 import { titleOfObject } from "#kinds/object-errors.ts";
 import { describePrincipal, hasRole, type Principal } from "#model/access/principal.ts";
 import { listFirst, parseOperationId } from "#model/names.ts";
+import { nameInStackId } from "#model/stack.ts";
 import { noUsage } from "#model/quota.ts";
 import { lookUpImage } from "#store/cache/find.ts";
 import { type CachedStore, catchUp, readBack } from "#store/cache/read-back.ts";
@@ -35,7 +37,7 @@ import type { QuotaGate } from "#store/writes/quota-gate.ts";
 import { combine, unchanged } from "#store/writes/transaction-parts.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { changeOf } from "../../objects/object-admission.ts";
-import { checkHeader } from "../apply-set.ts";
+import { checkStackRequest } from "../../stacks/check-request.ts";
 import { type ApplyInput, type Plan, planApply, problemOf } from "../plan-apply.ts";
 import { findImported, stepBack } from "../plan-images.ts";
 import { reserveAddresses } from "../reserve-addresses.ts";
@@ -52,10 +54,12 @@ import {
   requireRoom,
   rewrite,
 } from "./plan-admission.ts";
+import { stackOfRecord } from "./plan-history.ts";
 import { planNext } from "./plan-next.ts";
 import { findLost, isImage, isProvided, planRecord } from "./plan-record.ts";
 import { withNotes } from "./plan-report.ts";
 import { covers, listStandingFailures } from "./standing-failures.ts";
+import { requireStackFeature, storeStacks } from "./store-stacks.ts";
 import { findPreparations, writeSteps } from "./write-steps.ts";
 
 export interface ApplyRequestOptions extends CachedStore {
@@ -89,7 +93,7 @@ export function createApplyRequests(options: ApplyRequestOptions) {
 
   /** @throws BlixardError INVALID_ARGUMENT for the header, REQUEST_TOO_LARGE */
   async function diff(input: ApplyInput, signal: AbortSignal): Promise<Plan> {
-    checkHeader(input.header);
+    checkStackRequest(input.header, input.services ?? []);
     const plan = await planApply(view(), input, clock.now(), createTurns(clock, signal));
     if (plan.projects.length <= MAXIMUM_PROJECTS) return plan;
     const hint = `Apply at most ${MAXIMUM_PROJECTS} at once.`;
@@ -122,6 +126,7 @@ export function createApplyRequests(options: ApplyRequestOptions) {
     const input = { ...given, header };
     // The plan must see all that an earlier apply has written, also through another server.
     await catchUp(options, signal);
+    requireStackFeature(view(), input);
     const plan = await diff(input, signal);
     const unstored = { plan, record: undefined, changes: [] };
     if (header.withdraw) {
@@ -137,11 +142,12 @@ export function createApplyRequests(options: ApplyRequestOptions) {
     const items = plan.targets.length === input.declarations.length ? itemsOfTargets(plan) : itemsOf(input);
     const cause = { ...input, id: idOf(newId()), operationId: "", items };
     const record = {
-      ...newRecord(options, cause, plan.projects),
+      ...withApply(newRecord(options, cause, plan.projects), stackOfApply(plan)),
       header: { ...header, ...plan.consent },
       appliedFrom: plan.appliedFrom,
       project: input.project ?? "",
     };
+    await storeStacks(options, input, plan, record.apply.created, signal);
     const predecessors = findPredecessors(view(), record);
     const isFollowing = predecessors.some((other) => isRunning(other.apply));
     // The same apply is on probation. It keeps the pruned images for its rollback, and deletes them afterwards.
@@ -174,7 +180,7 @@ export function createApplyRequests(options: ApplyRequestOptions) {
       .applies.values()
       .find(({ value }) => value.apply.id === id || value.undoneBy === id);
     if (repeated !== undefined && !request.dryRun) return answer(undefined, repeated.value.apply.id, signal);
-    const undone = chooseUndone(view(), principal, request.project, request.id);
+    const undone = chooseUndone(view(), principal, request);
     const earlier = byObject(await parts.readItems(firstIdOf(undone), "earlier", { signal }));
     const { items, notes } = planRollback(view(), [...earlier.values()], authorshipOf(undone));
     const isInProgress = isRunning(undone.apply);
@@ -207,7 +213,10 @@ export function createApplyRequests(options: ApplyRequestOptions) {
     }
     if (planned.refusal !== undefined) throw planned.refusal;
     const fresh = newRecord(options, { id, operationId, principal, header: exact, items }, undone.apply.projects);
-    const undoing = withApply({ ...fresh, appliedFrom: undone.appliedFrom }, { undoes: undone.apply.id });
+    const undoing = withApply(
+      { ...fresh, appliedFrom: undone.appliedFrom },
+      { undoes: undone.apply.id, ...stackOfRecord(undone) },
+    );
     const record = { ...undoing, apply: withNotes(undoing.apply, notes) };
     if (!hasWork(plan, record))
       throw notUndoable(
@@ -224,6 +233,10 @@ export function createApplyRequests(options: ApplyRequestOptions) {
   }
 
   return { diff, apply, undo, find, readChanges: parts.readChanges };
+}
+
+function stackOfApply({ stack: { id, records } }: Plan): Pick<Apply, "stack" | "stackId"> {
+  return { stack: records.values().next().value?.stack.name ?? nameInStackId(id), stackId: id };
 }
 
 /** A prune of everything reads only the names of its declarations. */
@@ -341,7 +354,7 @@ async function storeApply(
   });
 }
 
-/** An apply that has nothing to do is not stored, so the failures of its set must record that they are over. */
+/** An apply that has nothing to do is not stored, so the failures of its stack must record that they are over. */
 function supersedeFailures(
   { store, cache, clock }: ApplyRequestOptions,
   { appliedFrom, apply: { projects } }: StoredApply,

@@ -1,28 +1,32 @@
 /** Decides what a new apply means for those in progress, and which apply an undo takes back. Pure. */
 import { create } from "@bufbuild/protobuf";
-import { ApplyFailureSchema, ApplyState } from "#gen/api/blixard/v1/apply_pb.ts";
+import { ApplyFailureSchema, ApplyState, type UndoApplyRequest } from "#gen/api/blixard/v1/apply_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { formatDuration, formatSize } from "#base/quantity.ts";
 import { hasEnded, isDraft, isRunning, needsLeader } from "#kinds/apply-state.ts";
 import type { Principal } from "#model/access/principal.ts";
+import { describe, listFirst } from "#model/names.ts";
+import { namedLike } from "#model/stack.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Transaction } from "#store/kv/key-value-store.ts";
 import { applyKey } from "#store/kv/keys.ts";
 import type { StoredApply } from "#store/records/apply-record.ts";
 import { deleteList, putApply, withApply } from "#store/repositories/apply-repository.ts";
 import { combine, unchanged } from "#store/writes/transaction-parts.ts";
-import { appliesIn, hasRoleIn, historyLimits, isVisible } from "./plan-history.ts";
+import { findRecord, findStacks } from "../../stacks/read-stacks.ts";
+import { appliesIn, hasRoleIn, historyLimits, isVisible, stackOfRecord } from "./plan-history.ts";
 
 /** Each project may have this many applies that have not ended, with declarations of this size. */
 export const activeLimits = { applies: 100, bytes: 64 * 2 ** 20 };
 const MAXIMUM_CHAIN_LENGTH = 20;
+const NAMED_STACKS = 10;
 
 function othersOf(view: StoreView, { apply }: StoredApply): readonly StoredApply[] {
   const others = appliesIn(view, (project) => apply.projects.includes(project));
   return others.filter((other) => other.apply.id !== apply.id && (needsLeader(other.apply) || isDraft(other.apply)));
 }
 
-/** Files of different sets are applied side by side. */
+/** Files of different stacks are applied side by side. */
 export function findPredecessors(view: StoreView, record: StoredApply): readonly StoredApply[] {
   const { appliedFrom } = record;
   const isSame = (other: StoredApply): boolean =>
@@ -107,15 +111,19 @@ export function applyNotFound(id: string): BlixardError {
 }
 
 /** @throws BlixardError OBJECT_NOT_FOUND, PERMISSION_DENIED, APPLY_NOT_UNDOABLE */
-export function chooseUndone(view: StoreView, principal: Principal, project: string, id: string): StoredApply {
+export function chooseUndone(
+  view: StoreView,
+  principal: Principal,
+  { project, id, stack }: Pick<UndoApplyRequest, "project" | "id" | "stack">,
+): StoredApply {
   const all = appliesIn(view, (name) => name === project).filter(({ apply }) => !isDraft(apply));
-  const hasChanged = ({ apply, earlierCount }: StoredApply): boolean =>
-    apply.state !== ApplyState.REPLACED && (isRunning(apply) || earlierCount + apply.changeCount > 0);
-  const record = all.find((each) =>
-    id === "" ? hasChanged(each) : each.apply.id === id && isVisible(view, principal, each),
-  );
+  const record =
+    id === ""
+      ? findLastChange(view, all, project, stack)
+      : all.find((each) => each.apply.id === id && isVisible(view, principal, each));
   if (record === undefined && id !== "") throw applyNotFound(id);
-  if (record === undefined) throw notUndoable(`no apply has changed anything in project ${project}`);
+  if (record === undefined)
+    throw notUndoable(`no apply${stack && ` of stack ${describe(stack)}`} has changed anything in project ${project}`);
   const { apply } = record;
   if (!hasRoleIn(principal, "operator", apply)) {
     const hint = "Ask somebody who is an operator in all its projects.";
@@ -129,6 +137,35 @@ export function chooseUndone(view: StoreView, principal: Principal, project: str
   if (apply.state === ApplyState.WENT_BACK) throw notUndoable(`apply ${apply.id} has gone back already`);
   const kept = `only the last ${historyLimits.undoable} have them, for ${formatDuration(historyLimits.undoableMs)}`;
   throw notUndoable(`apply ${apply.id} has no earlier settings: ${kept}`);
+}
+
+/**
+ * The last apply of a project may be that of a colleague's application, so the user has to say which stack is meant.
+ * @param all the newest comes first
+ * @throws BlixardError STACK_CONFLICT
+ */
+function findLastChange(
+  view: StoreView,
+  all: readonly StoredApply[],
+  project: string,
+  stack: string,
+): StoredApply | undefined {
+  const idOf = ({ appliedFrom }: StoredApply): string =>
+    findRecord(view, project, appliedFrom)?.stack.id ?? appliedFrom;
+  const changes = all.filter(
+    ({ apply, earlierCount }) =>
+      apply.state !== ApplyState.REPLACED && (isRunning(apply) || earlierCount + apply.changeCount > 0),
+  );
+  const latest = [...Map.groupBy(changes, idOf).values()].flatMap((own) => own.slice(0, 1));
+  const meant = namedLike(latest, stack, (each) => [stackOfRecord(each).stack, idOf(each)]);
+  const living = new Set(meant.length > 1 ? findStacks(view, project).map(({ record }) => record.stack.id) : []);
+  // A stack that was deleted long ago is no choice.
+  const choices = meant.filter((each, index) => index === 0 || canBeUndone(each) || living.has(idOf(each)));
+  if (choices.length <= 1) return choices[0];
+  const names = choices.map((each) => `${stackOfRecord(each).stack || each.apply.file} (apply ${each.apply.id})`);
+  throw new BlixardError("STACK_CONFLICT", `the undo could mean ${listFirst(names, NAMED_STACKS)}`, {
+    hint: "Run it in the folder of the stack, or give --stack NAME or the ID of the apply.",
+  });
 }
 
 export function notUndoable(

@@ -4,10 +4,12 @@ import { addCount } from "#base/maps.ts";
 import { isDraft, needsLeader } from "#kinds/apply-state.ts";
 import { projectKind } from "#kinds/declared/project.ts";
 import { hasRole, type Principal, type UserRole } from "#model/access/principal.ts";
+import { nameInStackId } from "#model/stack.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Transaction } from "#store/kv/key-value-store.ts";
-import { applyKey } from "#store/kv/keys.ts";
+import { applyKey, stackKey } from "#store/kv/keys.ts";
 import type { StoredApply } from "#store/records/apply-record.ts";
+import type { StoredStack } from "#store/records/stack-record.ts";
 import { deleteList, putApply } from "#store/repositories/apply-repository.ts";
 import { deleteKey, unchanged } from "#store/writes/transaction-parts.ts";
 import { timeFromMessage } from "#wire/common-codec.ts";
@@ -29,6 +31,11 @@ function isOfEarlierProject(view: StoreView, { projectIds }: StoredApply): boole
   return Object.entries(projectIds).some(
     ([name, id]) => (view.object(projectKind, name, name)?.metadata.id ?? id) !== id,
   );
+}
+
+/** Release 0.2.0 has recorded only the ID. */
+export function stackOfRecord({ apply, appliedFrom }: StoredApply): Pick<Apply, "stack" | "stackId"> {
+  return { stack: apply.stack || nameInStackId(appliedFrom), stackId: appliedFrom };
 }
 
 export function hasRoleIn(principal: Principal, role: UserRole, { projects }: Apply): boolean {
@@ -58,6 +65,27 @@ export function findDueApplies(view: StoreView): readonly string[] {
       for (const project of apply.projects) busy.add(project);
       return isFree ? apply.id : [];
     });
+}
+
+/** Deletes the records of the stacks of deleted projects. */
+export function planForgettingStacks(view: StoreView, expiry: Expiry): readonly Transaction[] {
+  // An apply stores the record before it creates the project.
+  const isNew = (project: string, { stack }: StoredStack): boolean =>
+    expiry({
+      subject: `stack ${stack.id} in ${project}`,
+      startTimeMs: timeFromMessage(stack.updated?.time),
+      durationMs: GRACE_MS,
+    }) > 0;
+  return [...view.stacks]
+    .filter(([project]) => view.object(projectKind, project, project) === undefined)
+    .flatMap(([project, records]) =>
+      [...records]
+        .filter(([, { value }]) => !isNew(project, value))
+        .map(([hash, stored]) => {
+          const key = stackKey(project, hash);
+          return { compare: [unchanged(key, stored)], success: [deleteKey(key)] };
+        }),
+    );
 }
 
 export function planForgetting(view: StoreView, expiry: Expiry): readonly Transaction[] {

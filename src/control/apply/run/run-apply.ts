@@ -8,6 +8,7 @@
 import { create } from "@bufbuild/protobuf";
 import { ApplyFailureSchema, ApplyState } from "#gen/api/blixard/v1/apply_pb.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
+import { applySubject } from "#view/apply-texts.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
 import { ownerOf } from "../plan-owners.ts";
 import { authorshipOf } from "./authorship.ts";
@@ -55,7 +56,7 @@ async function fail(context: ApplyContext, failure: Failure, { goal, rollsBack }
   const { message, code = "APPLY_FAILED", hint = "", log, project = "" } = failure;
   const details = { logSource: log?.source ?? "", logVersion: log?.version ?? 0, time: timeToMessage(clock.now()) };
   const stored = create(ApplyFailureSchema, { message, code, hint, project, ...details });
-  logger.warn(`apply ${apply.id} of ${apply.file} has failed: ${message}`, {});
+  logger.warn(`apply ${apply.id} of ${applySubject(apply)} has failed: ${message}`, {});
   const evidence = await readFailureEvidence(context, stored);
   if (evidence !== undefined) await journal.save({ ...journal.record(), evidence });
   if (rollsBack && !header.keepFailed && earlierCount > 0) await journal.turnBack({ failure: stored, notes: [] });

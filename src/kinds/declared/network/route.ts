@@ -16,7 +16,7 @@ import { stateForHost } from "../certificate/certificate-schedule.ts";
 import { type Claim, defineKind, type Kind, type KindView, type ObjectOf } from "../../kind.ts";
 import { findNetwork, objectsIn, useOfNetwork } from "./network.ts";
 import { objectNotFound } from "../../object-errors.ts";
-import { claimOfFloatingAddress, claimOfHost, claimOfListener } from "../ingress-claims.ts";
+import { claimOfFloatingAddress, claimOfHost, claimOfListener, claimOfRoutePath } from "../ingress-claims.ts";
 import { asServedIn, planFormer } from "./route-move.ts";
 import { hostsOf, normalizeOptions, optionFields, optionNames } from "./route-options.ts";
 import { ruleKind, ruleOf } from "./rule.ts";
@@ -285,14 +285,7 @@ function claims({ metadata: { project }, spec }: ObjectOf<Route>): readonly Clai
   if (spec.disabled) return [];
   const ofHost = (host: string): readonly Claim[] => [
     claimOfHost(project, host, host === spec.host ? "spec.host" : "spec.aliases"),
-    // In a scope of the cluster, a refusal would reveal the paths of other projects.
-    {
-      scope: `route-in-${project}`,
-      value: `${host}${spec.path}`,
-      field: "spec.path",
-      description: `${host}${spec.path}`,
-      hint: "Choose another host name or path.",
-    },
+    claimOfRoutePath(project, `${host}${spec.path}`),
     ...(spec.certificate === "" ? [] : [{ ...claimOfCoverage(project, spec.certificate, host), sharedBy: project }]),
   ];
   return [

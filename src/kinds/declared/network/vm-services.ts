@@ -24,7 +24,11 @@ export function membersWithServices(view: KindView, groupId: string) {
 }
 
 /** Returns the services that would select a VM with these settings. */
-export function servicesOfPinned(view: KindView, project: string, { vm }: PinnedVm): readonly NetworkService[] {
+export function servicesOfPinned(
+  view: KindView,
+  project: string,
+  { vm }: Pick<PinnedVm, "vm">,
+): readonly NetworkService[] {
   return vm?.network?.kind.case === "private" ? selecting(view, project, vm.network.kind.value.network, vm.labels) : [];
 }
 

@@ -6,25 +6,27 @@
 
 import type { GenEnum, GenFile, GenMessage } from "@bufbuild/protobuf/codegenv2";
 import { enumDesc, fileDesc, messageDesc } from "@bufbuild/protobuf/codegenv2";
+import type { JobRun } from "./job_pb.ts";
+import { file_blixard_v1_job } from "./job_pb.ts";
 import { file_blixard_v1_method_rules } from "./method_rules_pb.ts";
 import type { Change } from "./object_pb.ts";
 import { file_blixard_v1_object } from "./object_pb.ts";
-import type { Timestamp } from "@bufbuild/protobuf/wkt";
-import { file_google_protobuf_timestamp } from "@bufbuild/protobuf/wkt";
+import type { Vm } from "./vm_pb.ts";
+import { file_blixard_v1_vm } from "./vm_pb.ts";
 import type { Message, UnknownEnum } from "@bufbuild/protobuf";
 
 /**
  * Describes the file blixard/v1/stack.proto.
  */
 export const file_blixard_v1_stack: GenFile = /*@__PURE__*/
-  fileDesc("ChZibGl4YXJkL3YxL3N0YWNrLnByb3RvEgpibGl4YXJkLnYxIoQCCgVTdGFjaxIKCgJpZBgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEgwKBG5hbWUYAyABKAkSMAoLbmFtZV9zb3VyY2UYBCABKA4yGy5ibGl4YXJkLnYxLlN0YWNrTmFtZVNvdXJjZRISCgppc19jb21wb3NlGAUgASgIEigKB29yaWdpbnMYBiADKAsyFy5ibGl4YXJkLnYxLlN0YWNrT3JpZ2luEioKCHNlcnZpY2VzGAcgAygLMhguYmxpeGFyZC52MS5TdGFja1NlcnZpY2USIwoHdXBkYXRlZBgIIAEoCzISLmJsaXhhcmQudjEuQ2hhbmdlEg8KB3ZvbHVtZXMYCSADKAkigQEKC1N0YWNrT3JpZ2luEgwKBGhvc3QYASABKAkSDAoEcGF0aBgCIAEoCRIQCghsb2NhdGlvbhgDIAEoCRIbChNyZXBvc2l0b3J5X2xvY2F0aW9uGAQgASgJEhEKCWZvbGRlcl9pZBgFIAEoCRIUCgxndWVzc2VkX25hbWUYBiABKAkizAIKDFN0YWNrU2VydmljZRIMCgRuYW1lGAEgASgJEgwKBGtpbmQYAiABKAkSDgoGb2JqZWN0GAMgASgJEg8KB3Byb2dyYW0YBCABKAkSKAoHb2JqZWN0cxgFIAMoCzIXLmJsaXhhcmQudjEuU3RhY2tPYmplY3QSKAoHdm9sdW1lcxgGIAMoCzIXLmJsaXhhcmQudjEuU3RhY2tWb2x1bWUSEAoIcHJvZmlsZXMYByADKAkSDQoFaW1hZ2UYCCABKAkSEgoKaXNfc2tpcHBlZBgJIAEoCBIQCghoYXNfbGVmdBgKIAEoCBIeChB2YXJpYWJsZXNfZGlnZXN0GAsgASgJQgSIyxgBEi4KBnN0YXR1cxgMIAEoCzIeLmJsaXhhcmQudjEuU3RhY2tTZXJ2aWNlU3RhdHVzEhQKDHRhcmdldF9wb3J0cxgNIAMoCSIpCgtTdGFja09iamVjdBIMCgRraW5kGAEgASgJEgwKBG5hbWUYAiABKAkiOQoLU3RhY2tWb2x1bWUSDgoGc291cmNlGAEgASgJEgwKBHBhdGgYAiABKAkSDAoEbmFtZRgDIAEoCSLeAQoSU3RhY2tTZXJ2aWNlU3RhdHVzEg0KBXN0YXRlGAEgASgJEg4KBmhlYWx0aBgCIAEoCRIPCgdtZXNzYWdlGAMgASgJEhQKDHdhbnRlZF9jb3VudBgEIAEoDRIVCg1zZXJ2aW5nX2NvdW50GAUgASgNEigKB21lbWJlcnMYBiADKAsyFy5ibGl4YXJkLnYxLlN0YWNrTWVtYmVyEg0KBWltYWdlGAcgASgJEiQKBXBvcnRzGAggAygLMhUuYmxpeGFyZC52MS5TdGFja1BvcnQSDAoEdXJscxgJIAMoCSLFAQoLU3RhY2tNZW1iZXISDAoEbmFtZRgBIAEoCRIMCgRub2RlGAIgASgJEg0KBXN0YXRlGAMgASgJEhIKCmlzX3NlcnZpbmcYBCABKAgSEAoIcmVzdGFydHMYBSABKA0SLgoKc3RhcnRfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHdmVyc2lvbhgHIAEoDRIWCglleGl0X2NvZGUYCCABKAVIAIgBAUIMCgpfZXhpdF9jb2RlIlsKCVN0YWNrUG9ydBIUCgxob3N0X2FkZHJlc3MYASABKAkSEQoJaG9zdF9wb3J0GAIgASgNEhMKC3RhcmdldF9wb3J0GAMgASgNEhAKCHByb3RvY29sGAQgASgJKo0BCg9TdGFja05hbWVTb3VyY2USIQodU1RBQ0tfTkFNRV9TT1VSQ0VfVU5TUEVDSUZJRUQQABIdChlTVEFDS19OQU1FX1NPVVJDRV9HVUVTU0VEEAESGgoWU1RBQ0tfTkFNRV9TT1VSQ0VfRklMRRACEhwKGFNUQUNLX05BTUVfU09VUkNFX0NIT1NFThADYgZwcm90bzM", [file_blixard_v1_method_rules, file_blixard_v1_object, file_google_protobuf_timestamp]);
+  fileDesc("ChZibGl4YXJkL3YxL3N0YWNrLnByb3RvEgpibGl4YXJkLnYxIoYDCgVTdGFjaxIKCgJpZBgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEgwKBG5hbWUYAyABKAkSMAoLbmFtZV9zb3VyY2UYBCABKA4yGy5ibGl4YXJkLnYxLlN0YWNrTmFtZVNvdXJjZRISCgppc19jb21wb3NlGAUgASgIEigKB29yaWdpbnMYBiADKAsyFy5ibGl4YXJkLnYxLlN0YWNrT3JpZ2luEioKCHNlcnZpY2VzGAcgAygLMhguYmxpeGFyZC52MS5TdGFja1NlcnZpY2USIwoHdXBkYXRlZBgIIAEoCzISLmJsaXhhcmQudjEuQ2hhbmdlEg8KB3ZvbHVtZXMYCSADKAkSNwoLc3Vic3RpdHV0ZXMYCiADKAsyIi5ibGl4YXJkLnYxLlN0YWNrLlN1YnN0aXR1dGVzRW50cnkSEwoLc2hvd25fbm90ZXMYCyADKAkaMgoQU3Vic3RpdHV0ZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIoEBCgtTdGFja09yaWdpbhIMCgRob3N0GAEgASgJEgwKBHBhdGgYAiABKAkSEAoIbG9jYXRpb24YAyABKAkSGwoTcmVwb3NpdG9yeV9sb2NhdGlvbhgEIAEoCRIRCglmb2xkZXJfaWQYBSABKAkSFAoMZ3Vlc3NlZF9uYW1lGAYgASgJIscCCgxTdGFja1NlcnZpY2USDAoEbmFtZRgBIAEoCRIMCgRraW5kGAIgASgJEg4KBm9iamVjdBgDIAEoCRIPCgdwcm9ncmFtGAQgASgJEigKB29iamVjdHMYBSADKAsyFy5ibGl4YXJkLnYxLlN0YWNrT2JqZWN0EigKB3ZvbHVtZXMYBiADKAsyFy5ibGl4YXJkLnYxLlN0YWNrVm9sdW1lEhAKCHByb2ZpbGVzGAcgAygJEg0KBWltYWdlGAggASgJEhIKCmlzX3NraXBwZWQYCSABKAgSEAoIaGFzX2xlZnQYCiABKAgSGQoLZmluZ2VycHJpbnQYCyABKAlCBIjLGAESLgoGc3RhdHVzGAwgASgLMh4uYmxpeGFyZC52MS5TdGFja1NlcnZpY2VTdGF0dXMSFAoMdGFyZ2V0X3BvcnRzGA0gAygJIikKC1N0YWNrT2JqZWN0EgwKBGtpbmQYASABKAkSDAoEbmFtZRgCIAEoCSI5CgtTdGFja1ZvbHVtZRIOCgZzb3VyY2UYASABKAkSDAoEcGF0aBgCIAEoCRIMCgRuYW1lGAMgASgJIvcBChJTdGFja1NlcnZpY2VTdGF0dXMSDQoFc3RhdGUYASABKAkSDgoGaGVhbHRoGAIgASgJEg8KB21lc3NhZ2UYAyABKAkSFAoMd2FudGVkX2NvdW50GAQgASgNEhUKDXNlcnZpbmdfY291bnQYBSABKA0SGwoDdm1zGAYgAygLMg4uYmxpeGFyZC52MS5WbRINCgVpbWFnZRgHIAEoCRIkCgVwb3J0cxgIIAMoCzIVLmJsaXhhcmQudjEuU3RhY2tQb3J0EgwKBHVybHMYCSADKAkSJAoIbGFzdF9ydW4YCiABKAsyEi5ibGl4YXJkLnYxLkpvYlJ1biJbCglTdGFja1BvcnQSFAoMaG9zdF9hZGRyZXNzGAEgASgJEhEKCWhvc3RfcG9ydBgCIAEoDRITCgt0YXJnZXRfcG9ydBgDIAEoDRIQCghwcm90b2NvbBgEIAEoCSqNAQoPU3RhY2tOYW1lU291cmNlEiEKHVNUQUNLX05BTUVfU09VUkNFX1VOU1BFQ0lGSUVEEAASHQoZU1RBQ0tfTkFNRV9TT1VSQ0VfR1VFU1NFRBABEhoKFlNUQUNLX05BTUVfU09VUkNFX0ZJTEUQAhIcChhTVEFDS19OQU1FX1NPVVJDRV9DSE9TRU4QA2IGcHJvdG8z", [file_blixard_v1_job, file_blixard_v1_method_rules, file_blixard_v1_object, file_blixard_v1_vm]);
 
 /**
  * @generated from message blixard.v1.Stack
  */
 export type Stack = Message<"blixard.v1.Stack"> & {
   /**
-   * Its objects have this in `Metadata.applied_from`. It never changes, and is unique in a project. Do not parse it.
+   * Its objects have this in `Metadata.applied_from`. It is unique in a project. Do not parse it.
    *
    * @generated from field: string id = 1;
    */
@@ -81,6 +83,18 @@ export type Stack = Message<"blixard.v1.Stack"> & {
    * @generated from field: repeated string volumes = 9;
    */
   volumes: string[];
+
+  /**
+   * These have the same meaning as in ComposeProject.
+   *
+   * @generated from field: map<string, string> substitutes = 10;
+   */
+  substitutes: { [key: string]: string };
+
+  /**
+   * @generated from field: repeated string shown_notes = 11;
+   */
+  shownNotes: string[];
 };
 
 /**
@@ -154,7 +168,7 @@ export type StackService = Message<"blixard.v1.StackService"> & {
   name: string;
 
   /**
-   * This "vm", "group" or "job" runs the service. Both are empty if it was never applied.
+   * This "vm", "group" or "job" runs the service. In an answer, the kind is empty if nothing runs it now.
    *
    * @generated from field: string kind = 2;
    */
@@ -190,7 +204,7 @@ export type StackService = Message<"blixard.v1.StackService"> & {
   profiles: string[];
 
   /**
-   * The image as the file names it, or "build" and the folder.
+   * The image as the file names it, without its tag, or "build".
    *
    * @generated from field: string image = 8;
    */
@@ -211,11 +225,12 @@ export type StackService = Message<"blixard.v1.StackService"> & {
   hasLeft: boolean;
 
   /**
-   * Only requests have this: a hash of the variables of a service with data. It tells two applications apart.
+   * Only requests have this: a hash of its ports and host names, and of its variables if it has volumes. It tells two
+   * applications apart.
    *
-   * @generated from field: string variables_digest = 11;
+   * @generated from field: string fingerprint = 11;
    */
-  variablesDigest: string;
+  fingerprint: string;
 
   /**
    * Only answers have this.
@@ -225,7 +240,7 @@ export type StackService = Message<"blixard.v1.StackService"> & {
   status?: StackServiceStatus | undefined;
 
   /**
-   * The programs listen at these ports, which the file publishes, for example "80/tcp".
+   * The file publishes these ports of its program, for example "80/tcp".
    *
    * @generated from field: repeated string target_ports = 13;
    */
@@ -333,11 +348,11 @@ export type StackServiceStatus = Message<"blixard.v1.StackServiceStatus"> & {
   servingCount: number;
 
   /**
-   * These VMs run it: the one VM, the members of the group, or the run of the job.
+   * These VMs run it: the one VM, the members of the group, or the run of the job. They have the form of a list.
    *
-   * @generated from field: repeated blixard.v1.StackMember members = 6;
+   * @generated from field: repeated blixard.v1.Vm vms = 6;
    */
-  members: StackMember[];
+  vms: Vm[];
 
   /**
    * The name of its image in the cluster.
@@ -357,6 +372,13 @@ export type StackServiceStatus = Message<"blixard.v1.StackServiceStatus"> & {
    * @generated from field: repeated string urls = 9;
    */
   urls: string[];
+
+  /**
+   * Only a job has this.
+   *
+   * @generated from field: blixard.v1.JobRun last_run = 10;
+   */
+  lastRun?: JobRun | undefined;
 };
 
 /**
@@ -365,68 +387,6 @@ export type StackServiceStatus = Message<"blixard.v1.StackServiceStatus"> & {
  */
 export const StackServiceStatusSchema: GenMessage<StackServiceStatus> = /*@__PURE__*/
   messageDesc(file_blixard_v1_stack, 5);
-
-/**
- * @generated from message blixard.v1.StackMember
- */
-export type StackMember = Message<"blixard.v1.StackMember"> & {
-  /**
-   * The name of the VM.
-   *
-   * @generated from field: string name = 1;
-   */
-  name: string;
-
-  /**
-   * @generated from field: string node = 2;
-   */
-  node: string;
-
-  /**
-   * The state of the VM, as lists show it.
-   *
-   * @generated from field: string state = 3;
-   */
-  state: string;
-
-  /**
-   * @generated from field: bool is_serving = 4;
-   */
-  isServing: boolean;
-
-  /**
-   * @generated from field: uint32 restarts = 5;
-   */
-  restarts: number;
-
-  /**
-   * Absent: the guest does not run.
-   *
-   * @generated from field: google.protobuf.Timestamp start_time = 6;
-   */
-  startTime?: Timestamp | undefined;
-
-  /**
-   * The version of its group.
-   *
-   * @generated from field: uint32 version = 7;
-   */
-  version: number;
-
-  /**
-   * Its main program has ended with this code.
-   *
-   * @generated from field: optional int32 exit_code = 8;
-   */
-  exitCode?: number | undefined;
-};
-
-/**
- * Describes the message blixard.v1.StackMember.
- * Use `create(StackMemberSchema)` to create a new message.
- */
-export const StackMemberSchema: GenMessage<StackMember> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_stack, 6);
 
 /**
  * @generated from message blixard.v1.StackPort
@@ -462,7 +422,7 @@ export type StackPort = Message<"blixard.v1.StackPort"> & {
  * Use `create(StackPortSchema)` to create a new message.
  */
 export const StackPortSchema: GenMessage<StackPort> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_stack, 7);
+  messageDesc(file_blixard_v1_stack, 6);
 
 /**
  * @generated from enum blixard.v1.StackNameSource

@@ -15,7 +15,7 @@ import type { ObjectReference, ValueSources } from "../../../../api/blixard/v1/o
 import { file_blixard_v1_object } from "../../../../api/blixard/v1/object_pb.ts";
 import type { ProblemEvidence } from "../../../../api/blixard/v1/problem_pb.ts";
 import { file_blixard_v1_problem } from "../../../../api/blixard/v1/problem_pb.ts";
-import type { Stack, StackService } from "../../../../api/blixard/v1/stack_pb.ts";
+import type { Stack, StackObject, StackService } from "../../../../api/blixard/v1/stack_pb.ts";
 import { file_blixard_v1_stack } from "../../../../api/blixard/v1/stack_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
 
@@ -23,7 +23,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/store/v1/apply.proto.
  */
 export const file_blixard_store_v1_apply: GenFile = /*@__PURE__*/
-  fileDesc("ChxibGl4YXJkL3N0b3JlL3YxL2FwcGx5LnByb3RvEhBibGl4YXJkLnN0b3JlLnYxIr0ECgtBcHBseVJlY29yZBIgCgVhcHBseRgBIAEoCzIRLmJsaXhhcmQudjEuQXBwbHkSJwoGaGVhZGVyGAIgASgLMhcuYmxpeGFyZC52MS5BcHBseUhlYWRlchIPCgdwcm9qZWN0GAMgASgJEg4KBHVzZXIYBCABKAlIABIPCgVvd25lchgFIAEoCEgAEhQKBmRpZ2VzdBgGIAEoCUIEiMsYARIUCgxhcHBsaWVkX2Zyb20YByABKAkSEAoIc2VxdWVuY2UYCCABKAQSDwoHbGluZWFnZRgJIAMoCRJCCgtwcm9qZWN0X2lkcxgKIAMoCzItLmJsaXhhcmQuc3RvcmUudjEuQXBwbHlSZWNvcmQuUHJvamVjdElkc0VudHJ5EhUKDWVhcmxpZXJfY291bnQYCyABKA0SEwoLa2VwdF9pbWFnZXMYDCADKAkSFgoOZGVjbGFyZWRfYnl0ZXMYDSABKA0SFQoNaW50ZXJ2ZW50aW9ucxgOIAEoDRIRCgl1bmRvbmVfYnkYDyABKAkSLQoIZXZpZGVuY2UYECABKAsyGy5ibGl4YXJkLnYxLlByb2JsZW1FdmlkZW5jZRIVCg1pc19zdXBlcnNlZGVkGBEgASgIEi0KDHVuZG9fY29uc2VudBhkIAEoCzIXLmJsaXhhcmQudjEuQXBwbHlIZWFkZXIaMQoPUHJvamVjdElkc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCCAoGYXV0aG9yInYKC1N0YWNrUmVjb3JkEiAKBXN0YWNrGAEgASgLMhEuYmxpeGFyZC52MS5TdGFjaxIxCg9mb3JtZXJfc2VydmljZXMYAiADKAsyGC5ibGl4YXJkLnYxLlN0YWNrU2VydmljZRISCgpwcm9qZWN0X2lkGAMgASgJInsKD0FwcGx5UGFydFJlY29yZBI2CgVpdGVtcxgBIAMoCzIhLmJsaXhhcmQuc3RvcmUudjEuQXBwbHlJdGVtUmVjb3JkQgSIyxgBEjAKB2NoYW5nZXMYAiADKAsyGS5ibGl4YXJkLnYxLlBsYW5uZWRDaGFuZ2VCBIjLGAEihwEKD0FwcGx5SXRlbVJlY29yZBIsCgtkZWNsYXJhdGlvbhgBIAEoCzIXLmJsaXhhcmQudjEuRGVjbGFyYXRpb24SMAoHZWFybGllchgCIAEoCzIfLmJsaXhhcmQuc3RvcmUudjEuRWFybGllclJlY29yZBIUCgxpbWFnZV9kaWdlc3QYAyABKAkigwIKDUVhcmxpZXJSZWNvcmQSKwoGb2JqZWN0GAEgASgLMhsuYmxpeGFyZC52MS5PYmplY3RSZWZlcmVuY2USKQoHdmVyc2lvbhgCIAEoCzIYLmJsaXhhcmQudjEuR3JvdXBWZXJzaW9uEi8KDXZhbHVlX3NvdXJjZXMYAyABKAsyGC5ibGl4YXJkLnYxLlZhbHVlU291cmNlcxIUCgxhcHBsaWVkX2Zyb20YBCABKAkSEgoKZ2VuZXJhdGlvbhgFIAEoDRIVCg1oYXNfbG9zdF9kYXRhGAYgASgIEhIKCmlzX2RlbGV0ZWQYByABKAgSFAoMdXBkYXRlX2NvdW50GAggASgNYgZwcm90bzM", [file_blixard_v1_apply, file_blixard_v1_group, file_blixard_v1_method_rules, file_blixard_v1_object, file_blixard_v1_problem, file_blixard_v1_stack]);
+  fileDesc("ChxibGl4YXJkL3N0b3JlL3YxL2FwcGx5LnByb3RvEhBibGl4YXJkLnN0b3JlLnYxIr0ECgtBcHBseVJlY29yZBIgCgVhcHBseRgBIAEoCzIRLmJsaXhhcmQudjEuQXBwbHkSJwoGaGVhZGVyGAIgASgLMhcuYmxpeGFyZC52MS5BcHBseUhlYWRlchIPCgdwcm9qZWN0GAMgASgJEg4KBHVzZXIYBCABKAlIABIPCgVvd25lchgFIAEoCEgAEhQKBmRpZ2VzdBgGIAEoCUIEiMsYARIUCgxhcHBsaWVkX2Zyb20YByABKAkSEAoIc2VxdWVuY2UYCCABKAQSDwoHbGluZWFnZRgJIAMoCRJCCgtwcm9qZWN0X2lkcxgKIAMoCzItLmJsaXhhcmQuc3RvcmUudjEuQXBwbHlSZWNvcmQuUHJvamVjdElkc0VudHJ5EhUKDWVhcmxpZXJfY291bnQYCyABKA0SEwoLa2VwdF9pbWFnZXMYDCADKAkSFgoOZGVjbGFyZWRfYnl0ZXMYDSABKA0SFQoNaW50ZXJ2ZW50aW9ucxgOIAEoDRIRCgl1bmRvbmVfYnkYDyABKAkSLQoIZXZpZGVuY2UYECABKAsyGy5ibGl4YXJkLnYxLlByb2JsZW1FdmlkZW5jZRIVCg1pc19zdXBlcnNlZGVkGBEgASgIEi0KDHVuZG9fY29uc2VudBhkIAEoCzIXLmJsaXhhcmQudjEuQXBwbHlIZWFkZXIaMQoPUHJvamVjdElkc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCCAoGYXV0aG9yIs8BCgtTdGFja1JlY29yZBIgCgVzdGFjaxgBIAEoCzIRLmJsaXhhcmQudjEuU3RhY2sSMQoPZm9ybWVyX3NlcnZpY2VzGAIgAygLMhguYmxpeGFyZC52MS5TdGFja1NlcnZpY2USEQoJb3RoZXJfaWRzGAMgAygJEisKCmRpc3Bvc2FibGUYBCADKAsyFy5ibGl4YXJkLnYxLlN0YWNrT2JqZWN0EisKCnVuZGVjbGFyZWQYBSADKAsyFy5ibGl4YXJkLnYxLlN0YWNrT2JqZWN0InsKD0FwcGx5UGFydFJlY29yZBI2CgVpdGVtcxgBIAMoCzIhLmJsaXhhcmQuc3RvcmUudjEuQXBwbHlJdGVtUmVjb3JkQgSIyxgBEjAKB2NoYW5nZXMYAiADKAsyGS5ibGl4YXJkLnYxLlBsYW5uZWRDaGFuZ2VCBIjLGAEihwEKD0FwcGx5SXRlbVJlY29yZBIsCgtkZWNsYXJhdGlvbhgBIAEoCzIXLmJsaXhhcmQudjEuRGVjbGFyYXRpb24SMAoHZWFybGllchgCIAEoCzIfLmJsaXhhcmQuc3RvcmUudjEuRWFybGllclJlY29yZBIUCgxpbWFnZV9kaWdlc3QYAyABKAkigwIKDUVhcmxpZXJSZWNvcmQSKwoGb2JqZWN0GAEgASgLMhsuYmxpeGFyZC52MS5PYmplY3RSZWZlcmVuY2USKQoHdmVyc2lvbhgCIAEoCzIYLmJsaXhhcmQudjEuR3JvdXBWZXJzaW9uEi8KDXZhbHVlX3NvdXJjZXMYAyABKAsyGC5ibGl4YXJkLnYxLlZhbHVlU291cmNlcxIUCgxhcHBsaWVkX2Zyb20YBCABKAkSEgoKZ2VuZXJhdGlvbhgFIAEoDRIVCg1oYXNfbG9zdF9kYXRhGAYgASgIEhIKCmlzX2RlbGV0ZWQYByABKAgSFAoMdXBkYXRlX2NvdW50GAggASgNYgZwcm90bzM", [file_blixard_v1_apply, file_blixard_v1_group, file_blixard_v1_method_rules, file_blixard_v1_object, file_blixard_v1_problem, file_blixard_v1_stack]);
 
 /**
  * applies/<id>. While its parts are being stored, its state is unspecified.
@@ -174,7 +174,7 @@ export const ApplyRecordSchema: GenMessage<ApplyRecord> = /*@__PURE__*/
  */
 export type StackRecord = Message<"blixard.store.v1.StackRecord"> & {
   /**
-   * Its services are those of the last apply.
+   * Its services are those of the last apply of Compose files. Those of TOML files follow from the objects.
    *
    * @generated from field: blixard.v1.Stack stack = 1;
    */
@@ -188,11 +188,25 @@ export type StackRecord = Message<"blixard.store.v1.StackRecord"> & {
   formerServices: StackService[];
 
   /**
-   * A later project with the same name has another ID. Empty: the apply has yet to create the project.
+   * Objects with these values of `applied_from` also belong to it, for example those from before its file got a `set`.
    *
-   * @generated from field: string project_id = 3;
+   * @generated from field: repeated string other_ids = 3;
    */
-  projectId: string;
+  otherIds: string[];
+
+  /**
+   * Compose files have declared these with all their content. So each is deleted when no key stands for it any more.
+   *
+   * @generated from field: repeated blixard.v1.StackObject disposable = 4;
+   */
+  disposable: StackObject[];
+
+  /**
+   * The last apply has no longer declared these VMs, groups, jobs and volumes. Another stack may take them.
+   *
+   * @generated from field: repeated blixard.v1.StackObject undeclared = 5;
+   */
+  undeclared: StackObject[];
 };
 
 /**

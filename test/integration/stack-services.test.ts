@@ -1,0 +1,184 @@
+// What belongs to the services of a stack, through the commands and the real API.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { create } from "@bufbuild/protobuf";
+import { type ApplyHeader, ApplyHeaderSchema } from "#gen/api/blixard/v1/apply_pb.ts";
+import type { Stack } from "#gen/api/blixard/v1/stack_pb.ts";
+import { messagesOf } from "#cli/commands/apply/send-files.ts";
+import { kindPrefix } from "#store/kv/keys.ts";
+import { groupTable, vmTable } from "#test/support/apply-scene.ts";
+import { createStackScene } from "#test/support/stack-scene.ts";
+
+type StackScene = Awaited<ReturnType<typeof createStackScene>>;
+
+const SHOP = `services:
+  nginx: { image: $IMAGE, ports: ["8080:80"], volumes: [media:/media] }
+  my_web: { image: $IMAGE, ports: ["8000:8000"], volumes: [media:/srv, /cache] }
+  cache: { image: $IMAGE, ports: ["6379:6379"] }
+volumes: { media: }
+`;
+
+function summaryOf({ services }: Stack): readonly string[] {
+  return services.map(({ name, kind, object, program, hasLeft, isSkipped, status }) =>
+    [
+      name,
+      kind,
+      object,
+      program,
+      status?.ports.map(({ hostPort }) => hostPort).join(),
+      hasLeft && "left",
+      isSkipped && "skipped",
+    ]
+      .filter(Boolean)
+      .join(" "),
+  );
+}
+
+/** Leaves the objects as release 0.2.0 has made them. */
+async function forgetRecords({ api }: StackScene): Promise<void> {
+  const success = [{ kind: "deletePrefix", prefix: kindPrefix("stacks") }] as const;
+  await api.cache.waitForRevision((await api.store.transact({ compare: [], success })).revision);
+}
+
+async function takeDown(scene: StackScene, flags: Partial<Omit<ApplyHeader, "$typeName">>): Promise<string> {
+  const value = { stackId: (await scene.stack("shop")).id, prune: true, pruneAll: true, keepData: true, ...flags };
+  const { plan } = await scene.applies.apply(messagesOf({ tables: [] }, create(ApplyHeaderSchema, value)));
+  await scene.settled();
+  return plan?.problems.map(({ message }) => message).join() ?? "";
+}
+
+test("a stack has its services by the names of the file, with what runs each", async (context) => {
+  const scene = await createStackScene(context);
+  await scene.up("shop", SHOP);
+  const stack = await scene.stack("shop");
+  assert.deepEqual(summaryOf(stack), [
+    "nginx vm shop-nginx 8080",
+    "my_web vm shop-nginx my-web 8000",
+    "cache group shop-cache 6379",
+  ]);
+  assert.partialDeepStrictEqual(stack.services[1], {
+    fingerprint: "",
+    volumes: [{ source: "media", path: "/srv", name: "shop-media" }],
+    status: { wantedCount: 1, servingCount: 0, vms: [{ name: "shop-nginx" }] },
+  });
+  await scene.apply(vmTable("db") + groupTable("api"));
+  await scene.apply(groupTable("api"));
+  assert.deepEqual(summaryOf(await scene.stack("shop.toml")), ["api group api", "db vm db left"]);
+});
+
+test("what a key has created goes with the key, and a service that has left stays until --prune", async (context) => {
+  const scene = await createStackScene(context);
+  await scene.up(
+    "shop",
+    `services:
+  web:
+    image: $IMAGE
+    ports: ["8080:80"]
+    secrets: [key]
+    networks: [front]
+    x-blixard: { route: shop.example.com }
+  old: { image: $IMAGE, ports: ["6379:6379"] }
+networks: { front: }
+secrets: { key: { environment: IMAGE } }
+x-blixard: { secret: [{ name: password, generate: true }] }
+`,
+  );
+  const text = "services: { web: { image: $IMAGE } }";
+  const warnings = await scene.up("shop", text);
+  assert.match(
+    warnings,
+    /^warning: service old(,| and) secret password are no longer declared, but stay. --prune deletes them.$/m,
+  );
+  const kept = ["group shop-old", "group shop-web", "network shop", "secret password", "service shop-old-ports"];
+  assert.deepEqual(scene.objects(), kept);
+  assert.deepEqual(summaryOf(await scene.stack("shop")), ["web group shop-web", "old group shop-old 6379 left"]);
+  await scene.up("shop", text, "--prune");
+  assert.deepEqual(scene.objects(), ["group shop-web", "network shop"]);
+});
+
+test("an undo brings back the ports of a service, and the next apply closes them again", async (context) => {
+  const scene = await createStackScene(context);
+  await scene.up("shop", 'services: { cache: { image: $IMAGE, ports: ["6379:6379"] } }');
+  for (let round = 0; round < 2; round++) {
+    await scene.up("shop", "services: { cache: { image: $IMAGE } }");
+    assert.deepEqual(summaryOf(await scene.stack("shop")), ["cache group shop-cache"]);
+    await scene.succeed("undo");
+    await scene.settled();
+    assert.deepEqual(summaryOf(await scene.stack("shop")), ["cache group shop-cache 6379"]);
+  }
+});
+
+test("a service whose profile is not chosen stays as it is, also in a VM that it shares", async (context) => {
+  const scene = await createStackScene(context);
+  const text = `services:
+  db: { image: $IMAGE, volumes: [data:/data] }
+  dump: { image: $IMAGE, volumes: [data:/data], profiles: [tools] }
+  admin: { image: $IMAGE, ports: ["8081:80"], networks: [tools], profiles: [tools] }
+  never: { image: $IMAGE, profiles: [other] }
+volumes: { data: }
+networks: { tools: }
+`;
+  await scene.up("shop", text, "--profile", "tools");
+  const { output, errors } = await scene.tryUp("shop", text, "--prune");
+  assert.match(output, /^0 created, 0 updated/);
+  assert.doesNotMatch(output + errors, /warning|^- /m);
+  assert.deepEqual(summaryOf(await scene.stack("shop")), [
+    "db vm shop-db",
+    "dump vm shop-db dump",
+    "admin group shop-admin 8081 skipped",
+    "never shop-never skipped",
+  ]);
+  await scene.up("shop", text.replace(/ {2}admin.*\n/, ""), "--prune");
+  assert.deepEqual(scene.objects(), ["network shop", "vm shop-db", "volume shop-data"]);
+});
+
+test("a stack without a record shows its services, and the next apply adopts it without a change", async (context) => {
+  const scene = await createStackScene(context);
+  await scene.up("shop", SHOP);
+  await forgetRecords(scene);
+  assert.deepEqual(summaryOf(await scene.stack("shop")), [
+    "cache group shop-cache 6379",
+    "my_web vm shop-nginx my-web",
+    "nginx vm shop-nginx 8080,8000",
+  ]);
+  assert.match(
+    (await scene.tryUp("blog/shop", "services: { cache: { image: $IMAGE } }")).errors,
+    /another application/,
+  );
+  assert.match((await scene.tryUp("shop", SHOP)).output, /^0 created, 0 updated/);
+  assert.equal((await scene.stack("shop")).origins[0]?.guessedName, "shop");
+  await forgetRecords(scene);
+  await scene.up("shop", SHOP.replace(', ports: ["6379:6379"]', ""));
+  assert.ok(!scene.objects().includes("service shop-cache-ports"));
+});
+
+test("a stack can be taken down without its file, wholly or in part, and keeps its data", async (context) => {
+  const scene = await createStackScene(context);
+  await scene.up("shop", SHOP);
+  await assert.rejects(takeDown(scene, { services: ["my_web"] }), /service nginx runs in the same VM/);
+  assert.equal(await takeDown(scene, { services: ["cache"] }), "");
+  assert.deepEqual(
+    scene.objects().filter((each) => !each.startsWith("volume")),
+    ["network shop", "vm shop-nginx"],
+  );
+  const { volumes } = await scene.stack("shop");
+  assert.equal(await takeDown(scene, {}), "");
+  assert.partialDeepStrictEqual(await scene.stack("shop"), {
+    volumes,
+    services: Array.from({ length: 3 }, () => ({ status: { state: "absent" } })),
+  });
+});
+
+test("an apply explains a difference from Docker once, and repeats a likely mistake", async (context) => {
+  const scene = await createStackScene(context);
+  const text = SHOP.replace("cache: { ", "cache: { command: $UNSET, ");
+  assert.match(await scene.up("shop", text), /share data or a network/);
+  const again = await scene.up("shop", `# The lines move.\n${text}`);
+  assert.deepEqual(
+    again.match(/^warning: .*$/gm)?.map((line) => line.includes("UNSET")),
+    [true],
+    again,
+  );
+  const path = await scene.write("shop/compose.yaml", text);
+  assert.match((await scene.run("diff", "-f", path)).errors, /share data or a network/);
+});
