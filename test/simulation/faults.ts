@@ -9,10 +9,10 @@ import { liveDisksOn } from "#model/vm/move-vm.ts";
 import { isVolume } from "./checker/ledger.ts";
 import { pickAny, pickVm, type Scene } from "./workload/operation.ts";
 import { allow } from "./workload/permits.ts";
+import { flap, peersOf } from "./world/bad-links.ts";
 import { loseQuorum } from "./world/cluster.ts";
 import type { SimulatedMachine } from "./world/machine.ts";
 import { skipDay } from "./world/skip-day.ts";
-import { STORE } from "./world/remote-store.ts";
 
 export interface Fault {
   /** How often it is chosen, compared with the others. */
@@ -157,10 +157,30 @@ export const faults: Readonly<Record<string, Fault>> = {
   partition: {
     weight: 6,
     begin({ cluster, random }, machine) {
-      const others = [STORE, ...cluster.machines.map(({ id }) => id)].filter((id) => id !== machine.id);
+      const others = peersOf(cluster, machine.id);
       const near = [machine.id, ...others.filter(() => random.chance(0.15))];
       const far = others.filter((id) => !near.includes(id) && random.chance(0.8));
       return { text: `${near.join(", ")} cannot reach ${far.join(", ")}`, end: cluster.network.cut(near, far) };
+    },
+  },
+  oneWay: {
+    weight: 3,
+    begin({ cluster, random }, { id }) {
+      const others = peersOf(cluster, id).filter(() => random.chance(0.8));
+      const [from, to] = random.chance(0.5) ? [[id], others] : [others, [id]];
+      return {
+        text: `packets from ${from.join(", ")} to ${to.join(", ")} are lost`,
+        end: cluster.network.cutOneWay(from, to),
+      };
+    },
+  },
+  flapping: {
+    weight: 3,
+    begin({ cluster, random }, { id }) {
+      // Outages of about two seconds end just before or after a verdict.
+      const longestMs = { down: random.pick([500, 3000, 3000, 16_000]), up: random.pick([200, 1000, 5000]) };
+      const nextMs = (isDown: boolean): number => random.between(0.3, 1) * (isDown ? longestMs.down : longestMs.up);
+      return { text: `the link of ${id} flaps`, end: flap(cluster, id, nextMs) };
     },
   },
   quorum: {

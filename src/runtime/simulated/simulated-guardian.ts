@@ -50,8 +50,8 @@ export function startSimulatedGuardian(
 
   function send(witness: string, packet: string): void {
     const name = hostNames.getOrInsertComputed(witness, () => parseServerAddress(witness)?.host ?? "");
-    const answer = options.reach?.(name)?.answerGuardian(packet);
-    if (answer !== undefined) questions.receive(answer);
+    const answer = (options.sendTo ?? options.reach)?.(name)?.answerGuardian(packet);
+    if (answer !== undefined && options.reach?.(name) !== undefined) questions.receive(answer);
   }
 
   return {

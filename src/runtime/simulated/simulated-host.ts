@@ -33,6 +33,8 @@ export interface SimulatedHostOptions {
    * is off or cannot be reached. Without this function, guests do not write, and their copies never fall silent.
    */
   readonly reach?: (hostName: string) => SimulatedHost | undefined;
+  /** Like `reach`, but for a single packet, whose answer may still be lost. Default: `reach`. */
+  readonly sendTo?: (hostName: string) => SimulatedHost | undefined;
   /** The host calls this synchronously, after the change. */
   readonly onEvent?: (event: HostEvent) => void;
   /**

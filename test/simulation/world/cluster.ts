@@ -188,6 +188,7 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
         durationOf: (work) => random.between(1, LONGEST_MS[work]),
         happens: (fault) => random.chance(hostFaults[fault] ?? 0),
         reach: (nodeId) => (network.isLinked(id, nodeId) ? machines[ids.indexOf(nodeId)]?.host : undefined),
+        sendTo: (nodeId) => (network.carries(id, nodeId) ? machines[ids.indexOf(nodeId)]?.host : undefined),
         onEvent(event) {
           for (const observer of observers) observer.onHostEvent?.(machine, event);
         },

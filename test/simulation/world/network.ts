@@ -17,11 +17,16 @@ export interface Network<Listener extends { readonly process: SimulatedProcess }
   readonly faults: NetworkFaults;
   /** The processes that accept connections, by machine. */
   readonly listeners: Map<string, Listener>;
+  /** Packets pass in both directions. */
   isLinked(left: string, right: string): boolean;
+  /** Packets pass in this direction. */
+  carries(from: string, to: string): boolean;
   /** The link is cut, or was at some time since then. */
   wasCutSince(left: string, right: string, sinceMs: number): boolean;
   /** Cuts the links between two groups of machines, until the result is called. */
   cut(left: readonly string[], right: readonly string[]): () => void;
+  /** Like `cut`, but only the packets from the first group to the second are lost. */
+  cutOneWay(from: readonly string[], to: readonly string[]): () => void;
   /** Call this when a process was killed or paused, or continues. */
   refresh(): void;
   latencyMs(): number;
@@ -51,7 +56,11 @@ const SLOW_MS = 1500;
 /** Only TCP's keep-alive shows a listener that its caller is gone. */
 const LISTENER_SILENCE_MS = 30_000;
 
-type Cut = readonly [readonly string[], readonly string[]];
+interface Cut {
+  readonly from: readonly string[];
+  readonly to: readonly string[];
+  readonly isOneWay: boolean;
+}
 
 interface Side {
   readonly machine: string;
@@ -67,7 +76,7 @@ interface Side {
   giveUp: Timer | undefined;
 }
 
-interface Wire extends Pick<Network<never>, "faults" | "isLinked" | "latencyMs"> {
+interface Wire extends Pick<Network<never>, "faults" | "isLinked" | "carries" | "latencyMs"> {
   readonly scheduler: Scheduler;
   readonly random: SeededRandom;
 }
@@ -81,11 +90,26 @@ export function createNetwork<Listener extends { readonly process: SimulatedProc
   const cuts = new Set<Cut>();
   const endsMs = new Map<Cut, number>();
   const connections = new Set<Connection>();
-  const wire: Wire = { scheduler, random, faults, isLinked, latencyMs };
+  const wire: Wire = { scheduler, random, faults, isLinked, carries, latencyMs };
 
   function isLinked(one: string, other: string): boolean {
     for (const cut of cuts) if (separates(cut, one, other)) return false;
     return true;
+  }
+
+  function carries(from: string, to: string): boolean {
+    for (const cut of cuts) if (blocks(cut, from, to)) return false;
+    return true;
+  }
+
+  function begin(cut: Cut): () => void {
+    cuts.add(cut);
+    refresh();
+    return () => {
+      if (!cuts.delete(cut)) return;
+      endsMs.set(cut, scheduler.nowMs);
+      refresh();
+    };
   }
 
   function latencyMs(): number {
@@ -100,21 +124,14 @@ export function createNetwork<Listener extends { readonly process: SimulatedProc
     faults,
     listeners,
     isLinked,
+    carries,
     latencyMs,
     wasCutSince: (one, other, sinceMs) =>
       !isLinked(one, other) || endsMs.entries().some(([cut, endMs]) => endMs >= sinceMs && separates(cut, one, other)),
     losesPacket: () => random.chance(faults.loss),
     refresh,
-    cut(left, right) {
-      const cut = [left, right] as const;
-      cuts.add(cut);
-      refresh();
-      return () => {
-        if (!cuts.delete(cut)) return;
-        endsMs.set(cut, scheduler.nowMs);
-        refresh();
-      };
-    },
+    cut: (from, to) => begin({ from, to, isOneWay: false }),
+    cutOneWay: (from, to) => begin({ from, to, isOneWay: true }),
     connect(request, accept) {
       const connection: Connection = new Connection(wire, request, () => connections.delete(connection));
       connections.add(connection);
@@ -127,7 +144,11 @@ export function createNetwork<Listener extends { readonly process: SimulatedProc
   };
 }
 
-function separates([left, right]: Cut, one: string, other: string): boolean {
+function blocks(cut: Cut, from: string, to: string): boolean {
+  return cut.isOneWay ? from !== to && cut.from.includes(from) && cut.to.includes(to) : separates(cut, from, to);
+}
+
+function separates({ from: left, to: right }: Cut, one: string, other: string): boolean {
   const isBetween = (left.includes(one) && right.includes(other)) || (left.includes(other) && right.includes(one));
   return isBetween && one !== other;
 }
@@ -205,7 +226,7 @@ class Connection {
     from.underWay.push(arrive);
     scheduler.after(from.lastArrivalMs - scheduler.nowMs, () => {
       const first = from.underWay.shift() ?? arrive;
-      if (this.#isLinked()) first();
+      if (this.#passes(from)) first();
       else from.held.push(first);
     });
   }
@@ -223,6 +244,13 @@ class Connection {
     if (side.isClosed) return;
     this.#close(side);
     side.process?.enter(() => side.onBroken());
+  }
+
+  /** An open connection delivers in the direction that works, until one end gives up. A new one needs both. */
+  #passes(from: Side): boolean {
+    if (this.#isLinked()) return true;
+    const isOpen = this.#callee.process !== undefined && from.held.length === 0;
+    return isOpen && this.#wire.carries(from.machine, this.#otherThan(from).machine);
   }
 
   #isLinked(): boolean {

@@ -17,7 +17,7 @@ export interface RemoteStoreOptions {
   readonly reportsBrokenWatches?: boolean | undefined;
   readonly store: KeyValueStore;
   readonly scheduler: Scheduler;
-  readonly network: Pick<Network<never>, "faults" | "isLinked" | "latencyMs">;
+  readonly network: Pick<Network<never>, "faults" | "isLinked" | "carries" | "latencyMs">;
   readonly random: SeededRandom;
   readonly process: SimulatedProcess;
 }
@@ -76,7 +76,8 @@ function call<T>(
 ): Promise<T> {
   const { promise, resolve, reject } = Promise.withResolvers<T>();
   const isLinked = (): boolean => network.isLinked(process.machine, STORE);
-  const isLost = (): boolean => !isLinked() || random.chance(network.faults.loss);
+  const isLost = (from: string, to: string): boolean =>
+    !network.carries(from, to) || random.chance(network.faults.loss);
 
   function fail(code: typeof codeOfLoss): void {
     const giveUp = (): void => reject(new BlixardError(code, "the store did not answer"));
@@ -85,18 +86,19 @@ function call<T>(
 
   function serve(): void {
     const result = work();
-    const answer = (): void => (isLost() ? fail(codeOfLoss) : process.enter(() => resolve(result)));
+    const answer = (): void =>
+      isLost(STORE, process.machine) ? fail(codeOfLoss) : process.enter(() => resolve(result));
     result.catch(() => undefined);
     scheduler.after(network.latencyMs(), answer);
   }
 
   function arrive(): void {
-    if (!isLost()) return serve();
+    if (!isLost(process.machine, STORE)) return serve();
     fail(codeOfLoss);
     if (random.chance(0.5)) scheduler.after(random.between(0, 2 * DEADLINE_MS), () => isLinked() && serve());
   }
 
-  if (!isLinked()) fail("STORE_UNAVAILABLE");
+  if (!network.carries(process.machine, STORE)) fail("STORE_UNAVAILABLE");
   else if (process.isAlive) scheduler.after(network.latencyMs(), arrive);
   return promise;
 }
