@@ -130,6 +130,7 @@ export const commandTable: CommandTable = {
   "guardian run": async () => (await import("./commands/node/run.ts")).guardianRun,
 
   "cluster status": async () => (await import("./commands/cluster/servers.ts")).clusterStatus,
+  "cluster update": async () => (await import("./commands/cluster/servers.ts")).clusterUpdate,
   "cluster test": async () => (await import("./commands/cluster/self-test/command.ts")).clusterTest,
   "cluster members": async () => (await import("./commands/cluster/servers.ts")).clusterMembers,
   "cluster remove": async () => (await import("./commands/cluster/servers.ts")).clusterRemove,

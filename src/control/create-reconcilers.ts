@@ -10,6 +10,7 @@ import { createNodeHistoryReconciler } from "./cluster/node-history-reconciler.t
 import { createHistoryReconciler, type HistoryReconcilerOptions } from "./explain/history-reconciler.ts";
 import type { Timekeeper } from "./loop/expiry.ts";
 import { createOperationReconciler } from "./loop/operation-reconciler.ts";
+import type { LastProbeOptions } from "./scheduler/last-probe.ts";
 import { createPlacementReconciler } from "./scheduler/placement-reconciler.ts";
 import { createVolumeReconciler } from "#disks/leader/volume-reconciler.ts";
 import { createImageReconciler } from "./image/image-reconciler.ts";
@@ -17,7 +18,7 @@ import { createRouteReconciler } from "./network/route-reconciler.ts";
 import { createSecretReconciler } from "./secret/secret-reconciler.ts";
 
 export function createReconcilers(
-  options: Omit<ReconcilerOptions, "placements"> & HistoryReconcilerOptions,
+  options: Omit<ReconcilerOptions, "placements"> & HistoryReconcilerOptions & LastProbeOptions,
   timekeeper: Timekeeper,
 ) {
   const { store, clock, telemetry } = options;

@@ -272,6 +272,11 @@ const changes: Readonly<Record<string, Change>> = {
       api.nodes.register({ registration: aRegistration({ id: "node-2" }), instanceId: "b", leaseTtlMs: 60_000 }),
     other: ({ client }, operationId) => client(NodeService).cordonNode({ node: "node-2", operationId }),
   },
+  UpdateCluster: {
+    call: ({ client }, operationId) => client(ClusterService).updateCluster({ failoverDelay: {}, operationId }),
+    meanwhile: ({ client }) => client(ClusterService).updateCluster({ failoverDelay: { seconds: 30n } }),
+    other: ({ client }, operationId) => client(ClusterService).readmitServer({ node: "node-1", operationId }),
+  },
   RemoveServer: {
     call: ({ client }, operationId) => client(ClusterService).removeServer({ node: "node-1", operationId }),
     meanwhile: ({ client }) => client(ClusterService).readmitServer({ node: "node-1" }),

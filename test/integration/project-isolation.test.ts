@@ -101,7 +101,7 @@ const table = new Map<string, Requests | typeof DENIED>([
   ),
   ...withNames(
     "ClusterService",
-    "GetClusterStatus RemoveServer ReadmitServer ReplaceAuthorities GetAuthorities SaveSnapshot SaveClusterKey ReplaceClusterKey",
+    "GetClusterStatus UpdateCluster RemoveServer ReadmitServer ReplaceAuthorities GetAuthorities SaveSnapshot SaveClusterKey ReplaceClusterKey",
     DENIED,
   ),
   ...withNames("AccessService", "CreateToken ListTokens RevokeToken CreateUser ListUsers RevokeUser", DENIED),

@@ -145,6 +145,7 @@ export function linesFor({ cache }: Pick<ApiFixture, "cache">): readonly Line[] 
     ...calls("RenewLogin"),
     ...calls("SetLogLevel", { level: LogLevel.DEBUG }),
     ...calls("CordonNode UncordonNode DrainNode RemoveServer ReadmitServer"),
+    ...calls("UpdateCluster", { failoverDelay: {} }),
     ...calls("RemoveNode", {}, "NODE_IN_USE"),
     ...calls("SaveClusterKey ReplaceClusterKey SaveSnapshot ReplaceAuthorities"),
   ];

@@ -1,4 +1,5 @@
 /** ClusterService: leader and members of the store, the certificate authorities, and changes to them. */
+import { durationFromMs, durationMs } from "@bufbuild/protobuf/wkt";
 import type { ServiceImpl } from "@connectrpc/connect";
 import type { ClusterService, ControlLoop } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { missedNodes, pendingNodes, pendingUsers, stepDescriptions } from "#control/access/replacement-progress.ts";
@@ -25,6 +26,7 @@ export function createClusterHandler(ports: ServerPorts): ServiceImpl<typeof Clu
         readLeaderLoops(ports, context.signal).catch(() => []),
       ]);
       const view = cache.snapshot();
+      const delayMs = view.cluster?.failoverDelayMs;
       const voters = members.filter(({ learner }) => !learner);
       return {
         clusterId: view.cluster?.id ?? "",
@@ -39,7 +41,13 @@ export function createClusterHandler(ports: ServerPorts): ServiceImpl<typeof Clu
         storeError,
         removedServers: removedServerIds(view.authorities),
         etcdProblems: listEtcdProblems(view),
+        failoverDelay: delayMs === undefined ? undefined : durationFromMs(delayMs),
       };
+    },
+    async updateCluster({ failoverDelay, operationId }, { signal }) {
+      const delayMs = failoverDelay && durationMs(failoverDelay);
+      await readBack(cache, clock, await servers.setFailoverDelay(delayMs, { operationId, signal }), signal);
+      return {};
     },
     async removeServer({ node, operationId }, { signal }) {
       await servers.removeServer(parseNodeId(node), { operationId, signal });

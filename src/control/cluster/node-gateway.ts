@@ -99,7 +99,8 @@ function witnessesOf(view: StoreView, members: readonly string[]): Pick<LeaseGra
 
 /** Its VMs may have moved, so it must register again, as after the end of its lease. That also ends the verdict. */
 function requireNotDeclaredDead(view: StoreView, nodeId: string, leaseId: string): void {
-  if (view.node(nodeId)?.verdict === "dead" && view.heartbeats.get(nodeId)?.leaseId === leaseId)
+  const { verdict, wasDead = false } = view.node(nodeId) ?? {};
+  if ((verdict === "dead" || wasDead) && view.heartbeats.get(nodeId)?.leaseId === leaseId)
     throw new BlixardError("LEASE_LOST", `${nodeId} was declared dead, because its machine did not answer`);
 }
 

@@ -1,5 +1,7 @@
-/** Operators' changes to which nodes may be servers. Refuses those that the cluster cannot tolerate. */
+/** Operators' changes to which nodes may be servers, and to their settings. Refuses those that the cluster cannot tolerate. */
 import { quorumOf } from "#model/cluster/consensus.ts";
+import { invalid } from "#model/names.ts";
+import { vmFields } from "#model/vm/vm-fields.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { Consensus } from "#store/kv/consensus.ts";
 import { assignNodes, type NodeMember } from "#store/cache/node-members.ts";
@@ -13,7 +15,7 @@ export interface ServerAdmissionOptions extends OperationSource {
   readonly nodeId: string;
   /** Undefined if the store is external. */
   readonly consensus: Consensus | undefined;
-  readonly servers: Pick<ServerRepository, "setBarred">;
+  readonly servers: Pick<ServerRepository, "setBarred" | "setFailoverDelay">;
   readonly view: () => StoreView;
 }
 
@@ -22,6 +24,12 @@ export interface ServerRequest extends RequestOptions {
 }
 
 export interface ServerAdmission {
+  /**
+   * @param delayMs 0 removes the delay
+   * @returns the revision of the change
+   * @throws BlixardError INVALID_ARGUMENT, STORE_*
+   */
+  setFailoverDelay(delayMs: number | undefined, request: ServerRequest): Promise<bigint>;
   /** @throws BlixardError NODE_NOT_FOUND, SERVER_REQUIRED, UNIMPLEMENTED, STORE_* */
   removeServer(nodeId: string, request: ServerRequest): Promise<void>;
   /** @throws BlixardError NODE_NOT_FOUND, UNIMPLEMENTED, STORE_* */
@@ -45,6 +53,12 @@ export function createServerAdmission(options: ServerAdmissionOptions): ServerAd
   }
 
   return {
+    async setFailoverDelay(delayMs, { operationId, signal }) {
+      if (delayMs === undefined) throw invalid("failoverDelay", "there is nothing to change", "Give a delay, or none.");
+      const failoverDelayMs = vmFields.failoverDelayMs.parse(delayMs, "failoverDelay");
+      const operation = beginOperation(options, operationId, "update cluster", { failoverDelayMs });
+      return servers.setFailoverDelay(operation, failoverDelayMs || undefined, { signal });
+    },
     async removeServer(nodeId, request) {
       const consensus = requireConsensus();
       const check = async (): Promise<void> => {

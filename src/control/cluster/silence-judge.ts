@@ -6,6 +6,7 @@ import type { Clock } from "#base/clock.ts";
 import { setOrDelete } from "#base/maps.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { toleratedLosses } from "#model/cluster/consensus.ts";
+import { failoverDelayMsOf, isFailoverDelayed } from "#model/cluster/failover-delay.ts";
 import {
   canBeProbed,
   chooseWitnesses,
@@ -13,12 +14,13 @@ import {
   isOnLoopback,
   judgeSilence,
   nodesJudgedBy,
+  planJudgement,
   probeTiming,
   type SilenceEvidence,
   type Testimony,
 } from "#model/cluster/judge-silence.ts";
 import type { Node } from "#model/cluster/node.ts";
-import { isAnswering, type NodeVerdict } from "#model/cluster/node-verdict.ts";
+import { isAnswering, type Judgement, type NodeVerdict } from "#model/cluster/node-verdict.ts";
 import { forOlderPeers } from "#model/cluster/rolling-upgrade.ts";
 import { nodeIdsWithMember } from "#store/cache/node-members.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -50,9 +52,11 @@ const ABSENCE_MS = 6_000;
 
 const announcements: Readonly<Record<NodeVerdict, string>> = {
   dead: "is declared dead: neither its daemon nor its machine answers",
-  daemon_silent: "has a silent daemon, but its machine answers; its guests stay there",
+  daemon_silent:
+    "has a silent daemon, but its machine answers; its VMs move only if their guests have ended, are frozen or stand still",
   abandoned: "is given up: its daemon has been silent for minutes",
 };
+const RETURN_ANNOUNCEMENT = "is no longer dead: its machine answers again, and the cluster waits for its daemon";
 
 /** Resolves when `signal` is aborted. */
 export async function judgeSilentNodes(options: SilenceJudgeOptions, signal: AbortSignal): Promise<void> {
@@ -76,8 +80,11 @@ export async function judgeSilentNodes(options: SilenceJudgeOptions, signal: Abo
       const view = cache.snapshot();
       // The verdict is logged when it is seen, because its writer may have given up waiting for the store.
       for (const id of nodeIds) {
-        const verdict = view.node(id)?.verdict;
-        if (verdict !== undefined && verdict !== announced.get(id)) logger.warn(`${id} ${announcements[verdict]}`);
+        const { verdict, wasDead = false } = view.node(id) ?? {};
+        if (verdict !== undefined && verdict !== announced.get(id)) {
+          if (verdict === "daemon_silent" && wasDead) logger.info(`${id} ${RETURN_ANNOUNCEMENT}`);
+          else logger.warn(`${id} ${announcements[verdict]}`);
+        }
         setOrDelete(announced, id, verdict);
       }
       if (everything || nodeIds.size > 0) watchOnly(new Set(nodesJudgedBy(nodeId, view.nodes()).map(({ id }) => id)));
@@ -93,6 +100,8 @@ function startWatch(options: SilenceJudgeOptions, id: string, silentIds: Set<str
   let isSilenceTelling = false;
   /** It is the sum of the pauses and probes, so that a pause of this process does not count. */
   let withoutLeaseMs = 0;
+  /** While the judge had no store, the node could not register. So that time is no part of a failover delay. */
+  let presentSinceMs = -Infinity;
 
   const othersIn = (view: StoreView): readonly Node[] =>
     view.nodes().filter((other) => other.id !== id && other.id !== options.nodeId);
@@ -105,16 +114,18 @@ function startWatch(options: SilenceJudgeOptions, id: string, silentIds: Set<str
       const own = await examine(node, probeTiming.firstProbeMs);
       return own.kernelAnswers ? { own, witnesses: [] } : undefined;
     }
-    const asked = chooseWitnesses(othersIn(cache.snapshot()), silentIds);
-    const [own, ...witnesses] = await Promise.all([
-      examine(node, probeTiming.confirmationMs),
-      ...asked.map((witness) => askWitness(witness, node).catch(() => undefined)),
-    ]);
-    return { own, witnesses };
+    const view = cache.snapshot();
+    const isSettled = node.verdict === "dead" && view.vmIdsOnNode(id).size === 0;
+    const asked = isSettled ? [] : chooseWitnesses(othersIn(view), silentIds);
+    const testimonies = asked.map((witness) => askWitness(witness, node).catch(() => undefined));
+    const own = await examine(node, probeTiming.confirmationMs);
+    // An answer may stop a takeover, so it must not wait for a witness.
+    return { own, witnesses: own.kernelAnswers ? [] : await Promise.all(testimonies) };
   }
 
   async function pass(signal: AbortSignal): Promise<number> {
     const before = cache.snapshot().registrations.get(id);
+    const judged = cache.snapshot().judgements.get(id);
     const probed = cache.snapshot().node(id);
     const gathered = probed && (await gather(probed));
     signal.throwIfAborted();
@@ -124,19 +135,26 @@ function startWatch(options: SilenceJudgeOptions, id: string, silentIds: Set<str
     const isReached = gathered?.own.kernelAnswers === true;
     if (isReached) silentIds.delete(id);
     else silentIds.add(id);
-    if (gathered === undefined) return 0;
+    // What another judge has stored meanwhile may be newer than these probes.
+    if (gathered === undefined || view.judgements.get(id) !== judged) return 0;
 
     const wasAbsent = options.unconfirmedMs() > ABSENCE_MS;
     const isInDoubt = (): boolean => isMassSilence(view.nodes(), silentIds) || isNeededForQuorum(view, id);
     isSilenceTelling = !wasAbsent && (isReached || (isSilenceTelling && !isInDoubt()));
     const pauseMs = node.alive ? probeTiming.pauseMs : probeTiming.pauseWithoutLeaseMs;
-    withoutLeaseMs = node.alive || wasAbsent ? 0 : withoutLeaseMs + pauseMs;
-    if (wasAbsent || (node.alive && isReached)) return pauseMs;
+    withoutLeaseMs = node.alive || wasAbsent || node.verdict === "dead" ? 0 : withoutLeaseMs + pauseMs;
+    if (wasAbsent) presentSinceMs = clock.monotonicMs();
+    if (wasAbsent || (isAnswering(node) && isReached)) return pauseMs;
 
     const verdict = judgeSilence(node, othersIn(view), { ...gathered, withoutLeaseMs, isSilenceTelling });
-    if (verdict !== undefined && verdict !== node.verdict) await record(options, node, verdict, signal);
-    // The next verdict is near only while the silence tells something.
-    return !isReached && isSilenceTelling && node.alive ? 0 : pauseMs;
+    const sinceMs = Math.max(presentSinceMs, view.judgedMs.get(id) ?? clock.monotonicMs());
+    const waitedMs = Math.floor((node.waitedMs ?? 0) + clock.monotonicMs() - sinceMs);
+    const delaysMs = listOpenDelays(view, node);
+    const judgement = planJudgement(node, verdict, { waitedMs, delaysMs });
+    if (judgement !== undefined) await record(options, judgement, signal);
+    // The next verdict is near only while the silence tells something, or while a failover waits for it.
+    const isUrgent = verdict === "dead" ? delaysMs.length > 0 && canBeProbed(node) : isSilenceTelling && node.alive;
+    return !isReached && isUrgent ? 0 : pauseMs;
   }
 
   // No warning: other parts report problems of the store.
@@ -146,6 +164,14 @@ function startWatch(options: SilenceJudgeOptions, id: string, silentIds: Set<str
   return watch;
 }
 
+/** Returns the failover delays of the node's VMs that its stored wait has not reached yet. */
+function listOpenDelays(view: StoreView, node: Node): readonly number[] {
+  return [...view.vmIdsOnNode(node.id)]
+    .flatMap((vmId) => view.intents.get(vmId)?.value ?? [])
+    .filter((intent) => isFailoverDelayed(node, intent))
+    .map((intent) => failoverDelayMsOf(node, intent));
+}
+
 /** A verdict on such a server could only be stored after it has returned. */
 function isNeededForQuorum(view: StoreView, nodeId: string): boolean {
   const members = nodeIdsWithMember(view);
@@ -153,18 +179,14 @@ function isNeededForQuorum(view: StoreView, nodeId: string): boolean {
   return members.includes(nodeId) && toleratedLosses(members.length, answering) <= 0;
 }
 
-async function record(
-  { cache, nodes }: SilenceJudgeOptions,
-  { id: nodeId }: Node,
-  verdict: NodeVerdict,
-  signal: AbortSignal,
-): Promise<void> {
+async function record({ cache, nodes }: SilenceJudgeOptions, judgement: Judgement, signal: AbortSignal): Promise<void> {
+  const { nodeId, verdict } = judgement;
   const view = cache.snapshot();
   const inOffice = view.leader(CONTROL_ROLE);
   const leaseId = forOlderPeers("verdictsWithoutLease", view.heartbeats.get(nodeId)?.leaseId);
   await nodes.recordVerdict(
     {
-      judgement: { nodeId, verdict, leaseId },
+      judgement: { ...judgement, leaseId },
       registration: view.registrations.get(nodeId),
       previous: view.judgements.get(nodeId),
       heartbeatRevision: view.heartbeats.get(nodeId)?.revision ?? 0n,

@@ -15,7 +15,7 @@ const MAXIMUM_NAMES = 3;
 
 const verdictTexts: Readonly<Record<NodeVerdict, string>> = {
   dead: "its machine is silent too, so it counts as dead",
-  daemon_silent: "its machine answers, so its guests stay there",
+  daemon_silent: "its machine answers, so guests that still run stay there",
   abandoned: "its machine answers, but the cluster no longer waits for its daemon",
 };
 

@@ -11,6 +11,7 @@ import { backoffMs } from "#base/waiting.ts";
 import { assignedOf, isInProgress } from "#kinds/declared/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { membersWithServices } from "#kinds/declared/network/vm-services.ts";
+import { isFailoverDelayed } from "#model/cluster/failover-delay.ts";
 import { ruleOfVm } from "#model/cluster/node-loss.ts";
 import { standingOf } from "#model/network/serving.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -58,7 +59,8 @@ export function watchGroup(
   const known = new Map(earlier?.members.map((member) => [member.vm.intent.id, member]));
   const members = membersWithServices(view, group.metadata.id).map(({ vm, services }) => {
     const node = view.node(vm.placement?.nodeId ?? "");
-    const isAbandoned = node?.verdict === "abandoned" && ruleOfVm(vm) === "may_overlap";
+    const isAbandoned =
+      node?.verdict === "abandoned" && ruleOfVm(vm) === "may_overlap" && !isFailoverDelayed(node, vm.intent);
     return {
       ...followMember(known.get(vm.intent.id), vm, standingOf(vm, services), elapsedMs),
       awaitsSuccessor: isAbandoned || awaitsSuccessor(view, vm),

@@ -5,7 +5,7 @@
  *   node_down of the cluster ◄── node_down of each project ◄── its lost VMs, missing copies, routes without a backend
  */
 import { toleratedLosses } from "#model/cluster/consensus.ts";
-import { hasStopped, type Node } from "#model/cluster/node.ts";
+import { hasStopped, isFencing, type Node } from "#model/cluster/node.ts";
 import { judgeLostVm } from "#model/cluster/node-loss.ts";
 import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { qualifiedName } from "#model/project.ts";
@@ -41,6 +41,7 @@ const fates = {
   moves: (count: number) => `${countText(count, "VM starts", "VMs start")} on another node`,
   may_move: (count: number) => `${countText(count, "VM starts", "VMs start")} on another node if one has room`,
   lacks_room: (count: number) => `${countText(count, "VM finds", "VMs find")} no other node`,
+  delayed: (count: number) => `${countText(count, "VM waits", "VMs wait")} for the end of the failover delay`,
   waits: (count: number) => `${countText(count, "VM waits", "VMs wait")} for the node`,
 } as const;
 type Fate = keyof typeof fates;
@@ -56,9 +57,15 @@ function listLostNodes(survey: Survey): readonly LostNode[] {
       const isSilent =
         node.verdict === undefined
           ? survey.isOpen(identityOf({ node, kind: "daemon_silent" }, OF_CLUSTER))
-          : node.verdict !== "dead";
+          : node.verdict !== "dead" && !mayBeBooting(survey, node);
       return { node, kind: isSilent ? "daemon_silent" : "node_down", sinceMs, graceMs: graceOf(survey, node) };
     });
+}
+
+/** Its problem lasts until its daemon is back. Otherwise, each reboot would end one problem and begin another. */
+function mayBeBooting(survey: Survey, node: Node): boolean {
+  const isDown = survey.isOpen(identityOf({ node, kind: "node_down" }, OF_CLUSTER));
+  return isDown && node.wasDead === true && node.verdict !== "abandoned";
 }
 
 function graceOf({ view, isRecovering }: Survey, node: Node): number {
@@ -136,9 +143,10 @@ function fateOf(node: Node, vm: AffectedVm): Fate {
   if (placement.nodeId !== node.id) return status?.state === "running" ? "runs" : "moves";
   const { reason } = judgeLostVm(node, vm);
   if (reason === "replaced") return "replaced";
+  if (reason === "failover_delayed") return "delayed";
   // It stays placed on the lost node until another one has room.
   if (reason === "node_lost" && placement.refusals.length > 0) return "lacks_room";
-  return reason === "node_lost" || reason === "node_not_fenced" ? "may_move" : "waits";
+  return reason === "node_lost" || (reason === "node_not_fenced" && isFencing(node)) ? "may_move" : "waits";
 }
 
 /** Returns the trace of a VM's move, or else of a member's replacement. */
@@ -156,19 +164,20 @@ function traceIdOfResponse(view: StoreView, { node, sinceMs = 0 }: LostNode, vms
 function describeLoss(view: StoreView, lost: LostNode, vms: readonly AffectedVm[], nameOf: (vm: AffectedVm) => string) {
   const { node, kind, sinceMs, graceMs } = lost;
   const isOnlySilent = kind === "daemon_silent" && node.verdict !== "abandoned";
-  const byFate = Map.groupBy(isOnlySilent ? [] : vms, (vm) => fateOf(node, vm));
+  const hasLeft = (vm: AffectedVm): boolean => vm.placement?.nodeId !== node.id || vm.status?.state === "lost";
+  const byFate = Map.groupBy(isOnlySilent ? vms.filter(hasLeft) : vms, (vm) => fateOf(node, vm));
   const outcomes = Object.entries(fates).map(([fate, describe]) => {
     const names = byFate.get(fate as Fate)?.map(nameOf) ?? [];
     return names.length > 0 && `${describe(names.length)}: ${someNames(names.toSorted(), NAMED)}`;
   });
   const why =
     kind === "daemon_silent"
-      ? "Its machine answers, but its daemon does not. Its guests probably still run, but nobody can start, stop or watch them"
+      ? "Its machine answers, but its daemon does not. Guests there may still run, but nobody can start, stop or watch them"
       : `It does not respond${node.verdict === "dead" ? ", and neither does its machine" : ""}`;
   return {
     title: kind === "daemon_silent" ? `The daemon of ${node.id} is down` : `${node.id} is down`,
     reason: why,
-    outcomes: isOnlySilent ? "The cluster waits for the daemon, and places no VM there" : sentences(...outcomes),
+    outcomes: sentences(isOnlySilent && "The cluster waits for the daemon, and places no VM there", ...outcomes),
     // A warning that became a failure a moment later would make two messages.
     severity: "failure" as const,
     traceId: traceIdOfResponse(view, lost, vms),
@@ -202,7 +211,7 @@ function describeQuorum(view: StoreView, nodeId: string): string | undefined {
 }
 
 function ofProject({ view, nowMs }: Survey, lost: LostNode, project: string, vms: readonly AffectedVm[]): Finding {
-  const isStranded = (vm: AffectedVm): boolean => ["waits", "lacks_room"].includes(fateOf(lost.node, vm));
+  const isStranded = (vm: AffectedVm): boolean => ["waits", "delayed", "lacks_room"].includes(fateOf(lost.node, vm));
   const hasHadTime = lost.kind === "node_down" && nowMs - (lost.sinceMs ?? nowMs) >= FAILOVER_MS;
   const { outcomes, ...loss } = describeLoss(view, lost, vms, ({ intent }) => intent.name);
   return {

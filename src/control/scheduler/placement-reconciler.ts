@@ -31,6 +31,7 @@ import { type PlacementWrite, recordsOf, toPlacementWrite, type VmRecords } from
 import type { ManualSpan, SpanLink, Telemetry } from "#telemetry/port.ts";
 import { freshRequest } from "./fresh-request.ts";
 import { createKeptPlanner } from "./kept-planner.ts";
+import { findAnsweringAgain, type LastProbeOptions } from "./last-probe.ts";
 import { type PlannedMove, planMoves } from "./plan-moves.ts";
 import {
   joinOutcomes,
@@ -55,6 +56,8 @@ const DECISIONS_PER_WRITE = 100;
 const REFUSAL_UPDATE_MS = 30_000;
 /** After a power failure, some nodes start later than the leader. */
 const START_GRACE_MS = PLANNED_ABSENCE_MS;
+/** A node that has answered only once stays dead, so a takeover that was called off is planned again after this time. */
+const TAKEOVER_RETRY_MS = 1000;
 
 interface Candidate {
   readonly records: VmRecords;
@@ -70,18 +73,23 @@ interface Examined {
   readonly mayBeStarting: boolean;
 }
 
-export function createPlacementReconciler(options: ReconcilerOptions): Reconciler {
+export function createPlacementReconciler(options: ReconcilerOptions & LastProbeOptions): Reconciler {
   const { placements, clock, telemetry } = options;
   const planner = createKeptPlanner(options.maximumVmsPerNode);
   const queue = createQueueMetrics(telemetry, clock);
   showTakeovers(telemetry);
   let termStartMs: number | undefined;
   let examined: Examined | undefined;
+  /** These dead nodes have answered in the last pass. */
+  const answeringIds = new Set<string>();
 
   /** Writes some decisions. */
-  async function write(pass: ReconcilePass, news: readonly Decided[]): Promise<PassOutcome> {
+  async function write(pass: ReconcilePass, planned: readonly Decided[]): Promise<PassOutcome> {
+    const moves = planned.flatMap(({ move, decision }) => (move && decision.nodeId !== undefined ? move : []));
+    if (moves.length > 0) for (const id of await findAnsweringAgain(options, pass.view(), moves)) answeringIds.add(id);
+    const news = planned.filter(({ move }) => !answeringIds.has(move?.fromNodeId ?? ""));
     const startTimeMs = clock.now();
-    const losses = reportLosses(telemetry, news);
+    const losses = reportLosses(telemetry, pass.view(), news);
     const attempts = news.map((decided) => beginAttempt(telemetry, decided, losses, startTimeMs));
     try {
       const writes = attempts.flatMap((attempt) => planOne(pass, () => toPlacementWrite(attempt.write)) ?? []);
@@ -106,6 +114,7 @@ export function createPlacementReconciler(options: ReconcilerOptions): Reconcile
     name: "placement",
     // A VM may wait for the space of a volume.
     kinds: ["volume"],
+    lookAgainAfterMs: () => (answeringIds.size > 0 ? TAKEOVER_RETRY_MS : undefined),
     termEnded() {
       termStartMs = undefined;
       examined = undefined;
@@ -127,6 +136,7 @@ export function createPlacementReconciler(options: ReconcilerOptions): Reconcile
       let news: Decided[] = [];
       let decisions = 0;
       examined = undefined;
+      answeringIds.clear();
       const leaving = [...moves.keys()].flatMap((vmId) => view().intents.get(vmId)?.value ?? []);
       planner.begin(view(), leaving);
       for (const vmId of vmIdsToPlace(view, moves, scope)) {
@@ -149,7 +159,7 @@ export function createPlacementReconciler(options: ReconcilerOptions): Reconcile
         if (decisions >= MAXIMUM_DECISIONS_PER_PASS) return joinOutcomes(steps);
       }
       if (news.length > 0) steps.push(await write(pass, news));
-      examined = { roomRevision, mayBeStarting };
+      if (answeringIds.size === 0) examined = { roomRevision, mayBeStarting };
       queue.show(view(), 0);
       return joinOutcomes(steps);
     },
@@ -236,7 +246,11 @@ interface Attempt {
 }
 
 /** One span for each lost node whose VMs move. The traces of the moves link to it. */
-function reportLosses(telemetry: Telemetry, news: readonly Decided[]): ReadonlyMap<string, TraceContext> {
+function reportLosses(
+  telemetry: Telemetry,
+  view: StoreView,
+  news: readonly Decided[],
+): ReadonlyMap<string, TraceContext> {
   const counts = new Map<string, number>();
   for (const { move, decision } of news) {
     if (move?.reason === "node_lost" && decision.nodeId !== undefined) addCount(counts, move.fromNodeId, 1);
@@ -244,7 +258,10 @@ function reportLosses(telemetry: Telemetry, news: readonly Decided[]): ReadonlyM
   return new Map(
     [...counts].map(([nodeId, count]) => {
       const attributes = { "blixard.node.id": nodeId, "blixard.node.moved_vm_count": count };
-      telemetry.logger.warn(`${nodeId} is lost; ${count} of its VMs start on other nodes`, {
+      const { verdict, removed } = view.node(nodeId) ?? {};
+      const cause =
+        verdict === "dead" || removed ? "is lost" : "has a silent daemon, and guests that cannot be running";
+      telemetry.logger.warn(`${nodeId} ${cause}; ${count} of its VMs start on other nodes`, {
         "blixard.node.id": nodeId,
       });
       const span = telemetry.tracing.startSpan(nodeLost, { attributes, parent: null });
@@ -324,6 +341,7 @@ function planWrite(
     placement: moveVm(before, destination, status),
     request: { ...request, cause: trace, placedTimeMs: timeMs },
     lostNode: move?.lostNode,
+    judgement: move?.judgement,
   };
 }
 

@@ -2,6 +2,7 @@
 import type { Node } from "#model/cluster/node.ts";
 import { isLeased, LEASE_UNUSED } from "#disks/rules/copy-lease.ts";
 import { goodDiskCopy } from "#disks/rules/disk-copy.ts";
+import { isFailoverDelayed } from "#model/cluster/failover-delay.ts";
 import { judgeLostVm } from "#model/cluster/node-loss.ts";
 import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { COPY_DAMAGED } from "#disks/rules/vm-disk-sets.ts";
@@ -17,6 +18,7 @@ export interface PlannedMove {
   /** The VM must start where this copy of its disks is. Undefined: on any node. */
   readonly diskCopy: VmDiskCopy | undefined;
   readonly lostNode?: PlacementWrite["lostNode"];
+  readonly judgement?: PlacementWrite["judgement"];
 }
 
 /**
@@ -41,7 +43,10 @@ export function planMoves(
     // Nothing is lost while the second node is away, too.
     if (diskCopy !== undefined && !isAnswering(view.node(diskCopy.toNodeId))) return [];
     if (diskCopy !== undefined && damageOf(view, vmId, diskCopy) !== undefined) return [];
-    const lost = reason === "node_lost" && { lostNode: view.registrations.get(node.id) };
+    const lost = reason === "node_lost" && {
+      lostNode: view.registrations.get(node.id),
+      judgement: view.judgements.get(node.id),
+    };
     return [[vmId, { fromNodeId: node.id, reason, diskCopy, ...lost }] as const];
   });
 }
@@ -50,7 +55,9 @@ function reasonToMove(view: StoreView, node: Node, vmId: string): VmMoveReason |
   const vm = view.vm(vmId);
   if (vm === undefined || isEnding(vm)) return undefined;
   if (isAnswering(node)) return view.hasRemoved(node.id, vmId) ? "drained" : undefined;
-  return judgeLostVm(node, vm).mayMove || (!node.alive && isStranded(view, vm)) ? "node_lost" : undefined;
+  return judgeLostVm(node, vm).mayMove || (!node.alive && isStranded(view, vm) && !isFailoverDelayed(node, vm.intent))
+    ? "node_lost"
+    : undefined;
 }
 
 /** Its guest has ended or is frozen, and only a daemon could change that. One that runs stays with its silent daemon. */

@@ -116,7 +116,9 @@ export function checkVmUpdate(
 /** Returns whether the update changes anything that the VM's node must be able to follow. */
 export function needsNodeCheck(vm: Vm, next: VmSettings, isWhole = false): boolean {
   const before = isWhole && isStopped(vm) ? vm.intent : wantedSettings(vm.intent);
-  return differingWithImage(before, next).some((name) => !["labels", "protect", "lifetimeMs"].includes(name));
+  return differingWithImage(before, next).some(
+    (name) => !["labels", "protect", "lifetimeMs", "failoverDelayMs"].includes(name),
+  );
 }
 
 /** Returns the fields that an update changes without a start. */

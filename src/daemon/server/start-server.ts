@@ -10,6 +10,7 @@ import { createPlacementRequests } from "#control/moves/placement-requests.ts";
 import { createVmAdmission } from "#control/vm/vm-admission.ts";
 import { createFormerNetworkReconciler } from "#control/vm/former-network-reconciler.ts";
 import { createVmReleaseReconciler } from "#control/vm/vm-release-reconciler.ts";
+import type { LastProbeOptions } from "#control/scheduler/last-probe.ts";
 import { createLifetimeReconciler } from "#control/vm/lifetime-reconciler.ts";
 import { createMemberReader } from "#api/handlers/group/read-members.ts";
 import { createEvidenceKeeper } from "#api/handlers/trace/keep-evidence.ts";
@@ -81,7 +82,7 @@ import { type BackupParts, type ServerBackups, startBackups } from "./start-back
 import { createProblemList } from "./problem-list.ts";
 import { createServerCertificates } from "./server-certificates.ts";
 import { type NotifierParts, startNotifiers } from "./start-notifiers.ts";
-import { startSilenceJudge } from "./start-silence-judge.ts";
+import { createLastProbe, startSilenceJudge } from "./start-silence-judge.ts";
 import { startFollower } from "./start-follower.ts";
 import type { ServerAccess } from "./server-access.ts";
 import type { NodeStore } from "./start-store.ts";
@@ -168,7 +169,7 @@ export async function startServer(
   const controlLoops = startControl(
     environment,
     nodeStore,
-    { timekeeper, others: reconcilers, readMembers: members.read },
+    { timekeeper, others: reconcilers, readMembers: members.read, probeOnceMore: createLastProbe(link) },
     duties,
   );
   duties.start("silent servers", watchSilentServers({ ...environment, nodes: createNodeRepository(store), view }));
@@ -398,7 +399,12 @@ function startControl(
     timekeeper,
     others,
     readMembers,
-  }: { readonly timekeeper: Timekeeper; readonly others: readonly Reconciler[]; readonly readMembers: ReadMembers },
+    probeOnceMore,
+  }: LastProbeOptions & {
+    readonly timekeeper: Timekeeper;
+    readonly others: readonly Reconciler[];
+    readonly readMembers: ReadMembers;
+  },
   lifecycle: Lifecycle,
 ): () => readonly LoopPass[] {
   const { clock, telemetry, config, newId } = environment;
@@ -418,7 +424,14 @@ function startControl(
     telemetry,
     reconcilers: [
       ...createReconcilers(
-        { store, clock, telemetry, maximumVmsPerNode: config.node.maxVms, unheardSinceMs: cache.unheardSinceMs },
+        {
+          store,
+          clock,
+          telemetry,
+          maximumVmsPerNode: config.node.maxVms,
+          unheardSinceMs: cache.unheardSinceMs,
+          probeOnceMore,
+        },
         timekeeper,
       ),
       ...others,

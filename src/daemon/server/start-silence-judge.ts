@@ -1,5 +1,6 @@
 /** Connects the judge of silent nodes to this server's probes, and to the witnesses on other nodes. */
 import { judgeSilentNodes } from "#control/cluster/silence-judge.ts";
+import type { LastProbeOptions } from "#control/scheduler/last-probe.ts";
 import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { probeTiming } from "#model/cluster/judge-silence.ts";
 import type { Node } from "#model/cluster/node.ts";
@@ -22,16 +23,21 @@ export interface SilenceJudgeParts {
 /** It includes a new connection over a slow network. */
 const WITNESS_TIMEOUT_MS = probeTiming.confirmationMs + 1_500;
 
+function probeOf({ id, apiAddress = "", alive }: Node) {
+  return { nodeId: id, address: apiAddress, isDaemonSilent: !alive };
+}
+
+export function createLastProbe(link: Pick<ServerLink, "examine">): LastProbeOptions["probeOnceMore"] {
+  // Its one packet goes to the API's port, which no firewall drops.
+  const once = { isDaemonSilent: false, durationMs: probeTiming.lastProbeMs };
+  return async (node) => (await link.examine({ ...probeOf(node), ...once })).kernelAnswers;
+}
+
 export function startSilenceJudge(
   environment: StartEnvironment,
   { link, cache, store }: SilenceJudgeParts,
   duties: Lifecycle,
 ): void {
-  const probeOf = ({ id, apiAddress = "", alive }: Node) => ({
-    nodeId: id,
-    address: apiAddress,
-    isDaemonSilent: !alive,
-  });
   const options = {
     ...environment,
     cache,

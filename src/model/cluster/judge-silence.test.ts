@@ -47,7 +47,7 @@ test("three servers judge, and another one takes the place of a dead one", () =>
   const [first, ...others] = ["a", "b", "c", "d"].map((id) => aNode(id, SERVER));
   assert.ok(first);
   assert.deepEqual(idsOf(nodesJudgedBy("d", [first, ...others])), []);
-  assert.deepEqual(idsOf(nodesJudgedBy("d", [{ ...first, verdict: "dead" }, ...others])), ["b", "c"]);
+  assert.deepEqual(idsOf(nodesJudgedBy("d", [{ ...first, verdict: "dead" }, ...others])), ["a", "b", "c"]);
 });
 
 test("nodes of a large cluster, and those on loopback, are judged only when their leases have ended", () => {

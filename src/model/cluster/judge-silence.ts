@@ -5,10 +5,12 @@
  *
  * A kernel answers a probe without any process, so a daemon that is dead, frozen or slow never looks like a dead
  * machine. A false verdict costs reboots and copies of disks. In any doubt, it therefore waits for the end of the lease.
+ * The probes of a dead node go on, and the first answer ends that verdict.
  */
 import { heartbeatTiming } from "./lease-timing.ts";
 import type { Node } from "./node.ts";
-import { isAnswering, type NodeVerdict } from "./node-verdict.ts";
+import { isAnswering, type Judgement, type NodeVerdict } from "./node-verdict.ts";
+import { hasFeature } from "./rolling-upgrade.ts";
 
 export const probeTiming = {
   /** Pause after a probe that was answered. */
@@ -19,6 +21,8 @@ export const probeTiming = {
   packetIntervalMs: 125,
   firstProbeMs: 750,
   confirmationMs: 1_000,
+  /** The leader probes a dead node for this long just before a takeover. */
+  lastProbeMs: 125,
 } as const;
 
 /** The cluster waits this long for a daemon whose machine answers. */
@@ -30,7 +34,7 @@ const WITNESSES = { minimum: 2, maximum: 4 };
 const HEARTBEAT_LATENESS_MS = 500;
 const MASS_SILENCE = { nodes: 2, share: 1 / 3 };
 
-export type JudgedNode = Pick<Node, "id" | "alive" | "verdict" | "server" | "apiAddress" | "removed">;
+export type JudgedNode = Pick<Node, "id" | "alive" | "verdict" | "server" | "apiAddress" | "removed" | "featureLevel">;
 
 /** What one node has noticed of another. */
 export interface Testimony {
@@ -67,8 +71,8 @@ export function canBeProbed({ apiAddress }: JudgedNode): boolean {
 export function nodesJudgedBy<T extends JudgedNode>(judgeId: string, nodes: readonly T[]): readonly T[] {
   const judgeIds = nodes.flatMap((node) => (node.server && isAnswering(node) ? [node.id] : []));
   if (!judgeIds.toSorted().slice(0, MAXIMUM_JUDGES).includes(judgeId)) return [];
-  const isWatched = (node: T): boolean => !node.alive || (isCloselyWatched(nodes.length) && canBeProbed(node));
-  return nodes.filter((node) => node.id !== judgeId && node.verdict !== "dead" && !node.removed && isWatched(node));
+  const isWatched = (node: T): boolean => !isAnswering(node) || (isCloselyWatched(nodes.length) && canBeProbed(node));
+  return nodes.filter((node) => node.id !== judgeId && !node.removed && isWatched(node));
 }
 
 /**
@@ -105,14 +109,36 @@ export function judgeSilence(
   const kernelAnswers = testimonies.some((testimony) => testimony.kernelAnswers);
   // A judge that reaches no witness may be cut off itself.
   const isKernelSilent = !kernelAnswers && (heard.length > 0 || evidence.witnesses.length === 0);
-  if (node.verdict === "dead") return "dead";
+  if (node.verdict === "dead") return kernelAnswers && mayEndVerdicts(others) ? "daemon_silent" : "dead";
   if (node.alive) {
     const isCertain = evidence.isSilenceTelling && allowsEarlyVerdict(others, heard.length);
-    return isKernelSilent && isCertain && areHeartbeatsSilent(testimonies) ? "dead" : undefined;
+    return isKernelSilent && isCertain && areHeartbeatsSilent(testimonies) ? "dead" : node.verdict;
   }
   if (isKernelSilent) return "dead";
   if (evidence.withoutLeaseMs >= DAEMON_PATIENCE_MS) return "abandoned";
   return node.verdict ?? (kernelAnswers ? "daemon_silent" : undefined);
+}
+
+/**
+ * Returns what to store about the node, or undefined if that is known. The wait begins again when the machine falls
+ * silent or answers, so that a link which flaps gets the whole delay each time.
+ * @param wait says how long the present verdict has lasted, and which delays its VMs still wait for
+ */
+export function planJudgement(
+  node: Pick<Node, "id" | "verdict" | "wasDead">,
+  verdict: NodeVerdict | undefined,
+  wait: { readonly waitedMs: number; readonly delaysMs: readonly number[] },
+): Judgement | undefined {
+  if (verdict === undefined) return undefined;
+  const judgement = { nodeId: node.id, verdict };
+  if (node.verdict === undefined || (verdict === "dead" && node.verdict !== "dead")) return judgement;
+  if (node.verdict === "dead" && verdict !== "dead") return { ...judgement, wasDead: true };
+  const isNews = verdict !== node.verdict || wait.delaysMs.some((delayMs) => delayMs <= wait.waitedMs);
+  return isNews ? { ...judgement, wasDead: node.wasDead, waitedMs: wait.waitedMs } : undefined;
+}
+
+export function mayEndVerdicts(nodes: readonly JudgedNode[]): boolean {
+  return nodes.every((node) => !node.server || node.removed || hasFeature(node, "endingVerdicts"));
 }
 
 function allowsEarlyVerdict(others: readonly JudgedNode[], testimonyCount: number): boolean {

@@ -3,7 +3,8 @@
  *
  * It may start on another node if its rule allows this (`guest-rule.ts`), and if no guest of it can still run: either
  * the node's lease has surely ended, or an operator has declared that the machine will not return. A guest
- * that has its lease from its copy needs neither, because the takeover ends that lease.
+ * that has its lease from its copy needs neither, because the takeover ends that lease. A failover delay comes on top
+ * of all that (`failover-delay.ts`).
  *
  * VMs with two disk copies have `--on-node-loss hold`. The other value, `restart`, allows a start without the disks.
  * These VMs must start only where their data is, so a complete copy is an exception to `hold`.
@@ -11,6 +12,8 @@
 import { isLeased } from "#disks/rules/copy-lease.ts";
 import { currentDiskCopy, goodDiskCopy } from "#disks/rules/disk-copy.ts";
 import { olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
+import { formatDuration } from "#base/quantity.ts";
+import { type AwaitedNode, failoverDelayMsOf, isFailoverDelayed } from "./failover-delay.ts";
 import { guestRuleOf } from "./guest-rule.ts";
 import { isFencing, isGone, type Node } from "./node.ts";
 import { isGivenUp } from "./node-verdict.ts";
@@ -21,11 +24,18 @@ import { effectiveSpecOf } from "#disks/rules/vm-volumes.ts";
 
 export interface LostVmVerdict {
   readonly mayMove: boolean;
-  readonly reason: "node_lost" | "replaced" | "waits_for_node" | "node_not_fenced" | "disks_lost" | "copy_incomplete";
+  readonly reason:
+    | "node_lost"
+    | "replaced"
+    | "failover_delayed"
+    | "waits_for_node"
+    | "node_not_fenced"
+    | "disks_lost"
+    | "copy_incomplete";
   readonly message: string;
 }
 
-type LostNode = Pick<Node, "id" | "alive" | "guestLease" | "removed" | "verdict">;
+type LostNode = Pick<Node, "id" | "alive" | "guestLease" | "verdict"> & AwaitedNode;
 type PlacedVm = Pick<Vm, "intent" | "placement">;
 
 export function ruleOfVm(vm: PlacedVm): ReturnType<typeof guestRuleOf> {
@@ -44,7 +54,9 @@ export function hasLeaseEnded({ alive, guestLease }: LostNode): boolean {
 export function isLost(node: Node, vm: PlacedVm): boolean {
   if (node.verdict === "dead" || isGone(node)) return true;
   if (node.alive) return false;
-  return judgeLostVm(node, vm).mayMove || (isGivenUp(node) && isBeingDeleted(vm.intent));
+  // Its machine may have rebooted. Only a lease that its guardian has kept shows that it has not.
+  if (node.wasDead === true && (hasLeaseEnded(node) || !isFencing(node))) return true;
+  return judgeWithoutDelay(node, vm).mayMove || (isGivenUp(node) && isBeingDeleted(vm.intent));
 }
 
 /** Its guest has ended or is frozen, because its node is lost. */
@@ -63,6 +75,16 @@ export function mayHaveGuest(vm: Vm): boolean {
 }
 
 export function judgeLostVm(node: LostNode, vm: PlacedVm): LostVmVerdict {
+  const verdict = judgeWithoutDelay(node, vm);
+  const failsOver = verdict.mayMove || verdict.reason === "replaced";
+  if (!failsOver || !isFailoverDelayed(node, vm.intent)) return verdict;
+  const cause = node.wasDead === true ? "answers again, but its daemon does not yet" : "does not answer";
+  const delay = formatDuration(failoverDelayMsOf(node, vm.intent));
+  const message = `${node.id} ${cause}. The failover begins when the cluster has waited for ${delay}`;
+  return { mayMove: false, reason: "failover_delayed", message };
+}
+
+function judgeWithoutDelay(node: LostNode, vm: PlacedVm): LostVmVerdict {
   const { id, removed } = node;
   const { intent, placement } = vm;
   const spec = effectiveSpecOf(vm);

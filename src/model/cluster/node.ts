@@ -112,6 +112,11 @@ export interface Node extends NodeRegistration {
   readonly alive: boolean;
   /** Absent: it answers, or the servers have not judged its silence yet. */
   readonly verdict?: NodeVerdict | undefined;
+  /** See `Judgement`. */
+  readonly wasDead?: boolean | undefined;
+  readonly waitedMs?: number | undefined;
+  /** The cluster has this delay for VMs without one of their own (`failover-delay.ts`). */
+  readonly failoverDelayMs?: number | undefined;
   /** It was alive at some time since this process started to follow the store. */
   readonly seenAlive: boolean;
   readonly cordoned: boolean;

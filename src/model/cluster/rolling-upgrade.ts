@@ -17,7 +17,7 @@
 export const OLDEST_RELEASE = "0.2.0";
 
 /** This program announces it. A peer that announces none has level 0. */
-export const FEATURE_LEVEL = 8;
+export const FEATURE_LEVEL = 9;
 
 interface UpgradeFeature {
   readonly level: number;
@@ -75,6 +75,12 @@ export const upgradeFeatures = {
     since: "0.3.0",
     reason:
       "A server of 0.2.0 cannot list stacks, and as the leader it prunes all that an apply does not declare. So a client goes on without the stack, and a prune that spares services or data is refused while there is such a server.",
+  },
+  endingVerdicts: {
+    level: 9,
+    since: "0.3.0",
+    reason:
+      "A server of 0.2.0 makes a node register again only while it is dead, so any other verdict would stay for ever. While there is such a server, only a registration ends that verdict.",
   },
 } as const satisfies Readonly<Record<string, UpgradeFeature>>;
 

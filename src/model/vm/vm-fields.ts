@@ -262,6 +262,14 @@ export const vmFields = {
     choices: ["restart", "hold"],
     default: undefined,
   }),
+  failoverDelayMs: durationField({
+    title: "Failover delay",
+    change: "at-once",
+    summary: "Time for which the cluster waits for a silent node, before it starts or replaces the VM on another one",
+    otherwise: "that of the cluster, which is none unless `blixard cluster update` has set one",
+    minimum: 1000,
+    maximum: 3_600_000,
+  }),
   acceptDiskLoss: flagField({
     title: "Disk loss accepted",
     change: "next-start",

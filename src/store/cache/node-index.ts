@@ -18,13 +18,14 @@ import type { Versioned } from "../records/record-codec.ts";
 import { recordsIn, type SomeTables, type Touched, valueOf } from "./record-table.ts";
 import type { NodeHeartbeat, StoreView } from "./store-view.ts";
 
-/** @param monotonicMs time at which registrations and heartbeats are received */
+/** @param monotonicMs time at which registrations, verdicts and heartbeats are received */
 export function createNodeIndex(monotonicMs: () => number, onChange: (nodeId: string) => void) {
   const registrations = new Map<string, Versioned<NodeRegistration>>();
   const registeredMs = new Map<string, number>();
   const policies = new Map<string, NodePolicy>();
   const nodeHistories = new Map<string, Versioned<NodeHistory>>();
   const judgements = new Map<string, Versioned<Judgement>>();
+  const judgedMs = new Map<string, number>();
   const heartbeats = new Map<string, NodeHeartbeat>();
   const seenAlive = new Set<string>();
   const nodes = new Map<string, Node>();
@@ -33,6 +34,7 @@ export function createNodeIndex(monotonicMs: () => number, onChange: (nodeId: st
   const publicAddresses = new Map<string, string>();
 
   let list: readonly Node[] | undefined;
+  let failoverDelayMs: number | undefined;
 
   /** Combines a node again after one of its records has changed. */
   function refresh(nodeId: string): Touched {
@@ -56,7 +58,12 @@ export function createNodeIndex(monotonicMs: () => number, onChange: (nodeId: st
     return {
       ...registration,
       alive: heartbeats.has(id),
-      ...(judgement !== undefined && { verdict: judgement.verdict }),
+      ...(judgement !== undefined && {
+        verdict: judgement.verdict,
+        wasDead: judgement.wasDead,
+        waitedMs: judgement.waitedMs,
+      }),
+      ...(failoverDelayMs !== undefined && { failoverDelayMs }),
       seenAlive: seenAlive.has(id),
       cordoned: cordoned || draining || removed,
       draining,
@@ -79,11 +86,18 @@ export function createNodeIndex(monotonicMs: () => number, onChange: (nodeId: st
   }
 
   return {
+    /** The state of a lost VM depends on the cluster's delay, so each node carries it. */
+    setFailoverDelay: (delayMs: number | undefined): void => {
+      if (delayMs === failoverDelayMs) return;
+      failoverDelayMs = delayMs;
+      for (const nodeId of registrations.keys()) refresh(nodeId);
+    },
     view: {
       registrations,
       registeredMs,
       nodeHistories,
       judgements,
+      judgedMs,
       heartbeats,
       node: (nodeId) => nodes.get(nodeId),
       nodes: () => (list ??= [...nodes.values()]),
@@ -101,7 +115,11 @@ export function createNodeIndex(monotonicMs: () => number, onChange: (nodeId: st
       },
       "node-policies": recordsIn(policies, valueOf(nodePolicyCodec), refresh),
       "node-history": recordsIn(nodeHistories, nodeHistoryCodec.decode),
-      verdicts: recordsIn(judgements, judgementCodec.decode, refresh),
+      verdicts(nodeId, _, entry) {
+        setOrDelete(judgements, nodeId, entry && judgementCodec.decode(entry));
+        setOrDelete(judgedMs, nodeId, entry && monotonicMs());
+        return refresh(nodeId);
+      },
       live(nodeId, _, entry) {
         if (entry !== undefined) return setHeartbeat(nodeId, entry);
         heartbeats.delete(nodeId);

@@ -68,7 +68,7 @@ const ignored: RecordTable = () => undefined;
 export function createStoreTables(monotonicMs: () => number): StoreTables {
   const vms = createVmTables(monotonicMs, () => view);
   const images = createImageTables();
-  const cluster = createClusterTables(monotonicMs);
+  const cluster = createClusterTables(monotonicMs, (record) => vms.setFailoverDelay(record?.failoverDelayMs));
   const objectIndex = createObjectIndex();
   const backupIndex = createBackupIndex();
   const ledger = createRecordLedger(() => view);
@@ -247,7 +247,8 @@ function createVmTables(monotonicMs: () => number, wholeView: () => StoreView) {
     vmIdsWithTrash: withTrash,
     placements,
   };
-  return { tables, view, roomRevision: () => vmIndex.view.roomRevision + nodeChanges };
+  const roomRevision = (): number => vmIndex.view.roomRevision + nodeChanges;
+  return { tables, view, roomRevision, setFailoverDelay: nodeIndex.setFailoverDelay };
 }
 
 function createImageTables() {
@@ -270,7 +271,7 @@ function createImageTables() {
   return { tables, view: { images, earlierImages, imageUsers: (name: string) => imageUsers.get(name) ?? noUsers } };
 }
 
-function createClusterTables(monotonicMs: () => number) {
+function createClusterTables(monotonicMs: () => number, onRecord: (record: Cluster | undefined) => void) {
   const serverParts = new Map<string, Versioned<ServerPart>>();
   const memberReports = new Map<string, SeenMemberReport>();
   const leaders = new Map<string, Leader>();
@@ -284,7 +285,10 @@ function createClusterTables(monotonicMs: () => number) {
       ...leaseHolderCodec.decode(entry).value,
       createRevision: entry.createRevision,
     })),
-    cluster: recordsIn(clusters, valueOf(clusterCodec), () => ({ kind: "everything" })),
+    cluster: recordsIn(clusters, valueOf(clusterCodec), (id) => {
+      onRecord(clusters.get(id));
+      return { kind: "everything" };
+    }),
   };
   const view = { serverParts, memberReports, leader: (role: string) => leaders.get(role) };
   return { tables, view, record: () => clusters.get("") };

@@ -130,8 +130,9 @@ export interface StoreView extends KindView {
   /** The monotonic time at which this server has seen each registration. It was stored before that. */
   readonly registeredMs: ReadonlyMap<string, number>;
   readonly nodeHistories: ReadonlyMap<string, Versioned<NodeHistory>>;
-  /** Some are about earlier leases. `Node.verdict` has only those that apply. */
   readonly judgements: ReadonlyMap<string, Versioned<Judgement>>;
+  /** This process has received each judgement at this monotonic time. */
+  readonly judgedMs: ReadonlyMap<string, number>;
   readonly heartbeats: ReadonlyMap<string, NodeHeartbeat>;
   /** Includes liveness and policy. */
   node(nodeId: string): Node | undefined;

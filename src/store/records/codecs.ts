@@ -165,6 +165,8 @@ export interface Cluster {
   readonly createTimeMs: number;
   /** See `store-format.ts`. */
   readonly storeFormat: number;
+  /** See `failover-delay.ts`. Absent: VMs without a delay of their own fail over at once. */
+  readonly failoverDelayMs?: number | undefined;
 }
 
 export const clusterCodec = createRecordCodec(mapModel<Cluster>().to(records.ClusterRecordSchema));

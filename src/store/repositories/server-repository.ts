@@ -1,15 +1,16 @@
 /**
  * Participation in the consensus: the leader's decision for each node (`servers`), each member's own report
- * (`members`), and nodes that operators have excluded.
+ * (`members`), and what operators have told the servers: which nodes to exclude, and how long to wait for a silent one.
  */
+import { BlixardError } from "#base/errors.ts";
 import type { MemberReport, ServerPart } from "#model/cluster/consensus.ts";
-import { memberReportKey, nodeKey, nodePolicyKey, serverPartKey } from "../kv/keys.ts";
+import { clusterKey, memberReportKey, nodeKey, nodePolicyKey, serverPartKey } from "../kv/keys.ts";
 import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
 import { nodeNotFound } from "#model/not-found.ts";
-import { memberReportCodec, nodePolicyCodec, noNodePolicy, serverPartCodec } from "../records/codecs.ts";
+import { clusterCodec, memberReportCodec, nodePolicyCodec, noNodePolicy, serverPartCodec } from "../records/codecs.ts";
 import { changeOnce, type Operation } from "../writes/operations.ts";
 import { type LeaderTerm, transactInTerm } from "../kv/leader-term.ts";
-import { deleteKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
+import { deleteKey, putRecord, readRecord, replaceRecord, unchanged } from "../writes/transaction-parts.ts";
 
 export interface SetBarred {
   readonly operation: Operation;
@@ -35,6 +36,18 @@ export function createServerRepository(store: KeyValueStore) {
     async report(report: MemberReport, options?: CallOptions): Promise<void> {
       const put = putRecord(memberReportKey(report.nodeId), memberReportCodec, report);
       await store.transact({ compare: [], success: [put] }, options);
+    },
+    /** @param failoverDelayMs is undefined to remove the delay. @throws BlixardError OPERATION_ID_REUSED */
+    setFailoverDelay(
+      operation: Operation,
+      failoverDelayMs: number | undefined,
+      options?: CallOptions,
+    ): Promise<bigint> {
+      return changeOnce(store, { what: "update the cluster", operation, options }, async () => {
+        const previous = await readRecord(store, clusterKey, clusterCodec, options);
+        if (previous === undefined) throw new BlixardError("STORE_CORRUPT", "the store has no record of the cluster");
+        return replaceRecord(clusterKey, clusterCodec, { previous, next: { ...previous.value, failoverDelayMs } });
+      });
     },
     /** @throws BlixardError NODE_NOT_FOUND, OPERATION_ID_REUSED */
     setBarred({ operation, nodeId, barredFromConsensus, check }: SetBarred, options?: CallOptions): Promise<bigint> {

@@ -7,6 +7,7 @@ import { nameOf } from "#kinds/kind.ts";
 import { linksOfVm } from "#kinds/declared/vm-links.ts";
 import { volumeKind, type VolumeObject } from "#kinds/declared/volume.ts";
 import type { NodeRegistration } from "#model/cluster/node.ts";
+import type { Judgement } from "#model/cluster/node-verdict.ts";
 import { imagesOf } from "#model/image/image.ts";
 import { vmNotFound } from "#model/not-found.ts";
 import { qualifiedName } from "#model/project.ts";
@@ -25,6 +26,7 @@ import {
   objectKey,
   placementKey,
   statusKey,
+  verdictKey,
   vmKey,
   vmNameKey,
 } from "../kv/keys.ts";
@@ -55,6 +57,8 @@ export interface PlacementWrite {
   readonly request?: VmRequest | undefined;
   /** The VM moves because this node is lost. It must not have registered since, because its guest may then have thawed. */
   readonly lostNode?: Versioned<NodeRegistration> | undefined;
+  /** The move follows from this verdict, which ends when the node answers. */
+  readonly judgement?: Versioned<Judgement> | undefined;
   readonly volumes?: readonly VolumeWrite[];
   /** These nodes have the VM as an orphan, and must give it up. */
   readonly recalledNodeIds?: readonly string[];
@@ -83,7 +87,7 @@ export function newRecords(value: VmIntent): VmRecords {
 
 /** The result has no operations if nothing changes. Pure. */
 export function toPlacementWrite(write: PlacementWrite): ControlWrite {
-  const { records, lostNode, recalledNodeIds = [], finishedNodeIds = [] } = write;
+  const { records, lostNode, judgement, recalledNodeIds = [], finishedNodeIds = [] } = write;
   const intent = records.vm.value;
   const { id } = intent;
   const isFirst = (records.placement?.value.epoch ?? 0) === 0 && write.placement.nodeId !== undefined;
@@ -105,6 +109,7 @@ export function toPlacementWrite(write: PlacementWrite): ControlWrite {
     unchanged(placementKey(id), records.placement),
     ...replaced.map(([nodeId, stored]) => unchanged(assignmentKey(nodeId, id), stored)),
     ...(lostNode === undefined ? [] : [unchanged(nodeKey(lostNode.value.id), lostNode)]),
+    ...(judgement === undefined ? [] : [unchanged(verdictKey(judgement.value.nodeId), judgement)]),
     ...volumes.flatMap((volume) => volume.compare),
   ];
   const operations = volumes.flatMap((volume) => volume.operations);

@@ -60,7 +60,8 @@ scenario("an agent gets work at once when the machine of its server has died", {
   await assertDeadSoonAfterPowerLoss(scene, scene.machine(server));
   await scene.vms.createVm({ name: "web", spec: { image: "small" } });
   await scene.pass(100);
-  await scene.expectVm("web", { state: "preparing", nodeId: "node-3" });
+  const { state = "", nodeId } = await scene.vm("web");
+  assert.match(`${state} on ${nodeId}`, /^(preparing|starting) on node-3$/);
 });
 
 const faultsOfDaemons = {

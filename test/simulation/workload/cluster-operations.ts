@@ -30,6 +30,9 @@ export const nodeOperations: readonly Operation[] = [
     const node = pickAny(random, cluster.view().nodes().filter(isGone));
     return node && { request: { node: node.id, force: random.chance(0.8) }, locks: [node.id] };
   }),
+  operation(ClusterService.method.updateCluster, 1, ({ random }) => ({
+    request: { failoverDelay: { seconds: random.pick([0n, 5n, 20n]) } },
+  })),
   aboutNode(ClusterService.method.removeServer, 0.1),
   aboutNode(ClusterService.method.readmitServer, 0.1),
   operation(ClusterService.method.saveSnapshot, 1, planStoreSnapshot),

@@ -161,7 +161,12 @@ export const vmOperations: readonly Operation[] = [
     return vm && { ...aboutVm(vm, { purge, force: scene.random.chance(0.3) }), announce };
   }),
   update(1, ({ random }) => ({
-    spec: random.pick<Spec>([{ vcpus: 1 + random.below(3) }, { diskIops: 100 }, { labels: { app: "db" } }]),
+    spec: random.pick<Spec>([
+      { vcpus: 1 + random.below(3) },
+      { diskIops: 100 },
+      { failoverDelay: { seconds: 10n } },
+      { labels: { app: "db" } },
+    ]),
   })),
   update(0.5, ({ random }) => ({
     spec: { image: random.pick(["disk", "silent"]) },

@@ -3,6 +3,7 @@ import { execFileSync } from "node:child_process";
 import { lstat, mkdir, readdir, readFile, symlink } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
+import type { Duration } from "@bufbuild/protobuf/wkt";
 import { Code, ConnectError } from "@connectrpc/connect";
 import { hasRoot } from "#test/support/capability.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
@@ -146,6 +147,23 @@ test("cluster members shows each server's member, and empty fields for unknown v
   assert.equal(await runCli(["cluster", "members"], io), 0);
   assert.match(io.output, /^node-1 +leader +healthy +3\.5\.30 +4 +120 +20 KiB +\d+s$/m);
   assert.match(io.output, /^node-2 +follower +unhealthy NOSPACE$/m);
+});
+
+test("the failover delay of the cluster is set, shown and removed", async () => {
+  let failoverDelay: Duration | undefined;
+  await using node = await FakeNode.start({
+    cluster: {
+      updateCluster: (request) => (({ failoverDelay } = request), {}),
+      getClusterStatus: () => ({ failoverDelay }),
+    },
+  });
+  const io = new FakeCliIo({ environment: node.environment });
+  assert.equal(await runCli(["cluster", "update", "--failover-delay", "90s"], io), 0);
+  assert.equal(failoverDelay?.seconds, 90n);
+  assert.match((await runOn(node, ["cluster", "status"])).io.output, /^Failover delay +(90s|1m ?30s)$/m);
+  assert.equal(await runCli(["cluster", "update", "--failover-delay", "none"], io), 0);
+  assert.equal(failoverDelay?.seconds, 0n);
+  assert.equal(await runCli(["cluster", "update"], io), 2);
 });
 
 test("a server is removed and readmitted by its node's id", async () => {

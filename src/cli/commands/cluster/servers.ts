@@ -1,4 +1,5 @@
-/** `blixard cluster remove`, `readmit`, `members` and `status` */
+/** `blixard cluster remove`, `readmit`, `members`, `status` and `update` */
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import {
   type ClusterMember,
   ClusterService,
@@ -6,9 +7,10 @@ import {
   GetClusterStatusResponseSchema,
   ReadmitServerResponseSchema,
   RemoveServerResponseSchema,
+  UpdateClusterResponseSchema,
 } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import { approximateSize } from "#base/quantity.ts";
+import { approximateSize, formatDuration } from "#base/quantity.ts";
 import {
   changesText,
   etcdProblemTexts,
@@ -21,10 +23,40 @@ import {
 } from "#view/cluster-texts.ts";
 import type { Property } from "#view/property.ts";
 import { ageText, shortDuration, timestampMs } from "#view/time.ts";
-import { defineCommand } from "../../command.ts";
+import { defineCommand, option } from "../../command.ts";
 import { changeOptions, nodeArgument, nodeOptions } from "../../node-options.ts";
 import { type Column, renderProperties, renderTable, tableBelow, type TableLayout } from "../../output/table.ts";
 import { printable } from "../../output/text.ts";
+import { usageError } from "../../usage-error.ts";
+import { durationMs } from "../../values.ts";
+
+export const clusterUpdate = defineCommand({
+  summary: "Changes the settings of the cluster.",
+  description:
+    "With a failover delay, a short outage of the network moves no VM, and a real failure takes that much longer to repair. The delay of a VM or a group takes precedence. A change applies at once, also to a node that is silent already.",
+  options: {
+    failoverDelay: option(
+      "DURATION|none",
+      "Time for which the cluster waits for a silent node, before it starts or replaces its VMs on others, from 1s to 1h.",
+      (text) => (text === "none" ? 0 : durationMs(text)),
+    ),
+    ...changeOptions,
+  },
+  examples: {
+    "Move no VM while a switch restarts": "blixard cluster update --failover-delay 90s",
+    "Fail over as soon as possible again": "blixard cluster update --failover-delay none",
+  },
+  run: async ({ node, printer }, _arguments, { failoverDelay, operationId = "" }) => {
+    const delayMs = failoverDelay ?? usageError("there is nothing to change; give --failover-delay");
+    const request = { failoverDelay: durationFromMs(delayMs), operationId };
+    const response = await node.client(ClusterService).updateCluster(request);
+    await printer.outcome(UpdateClusterResponseSchema, response, `the failover delay is ${delayText(delayMs)} now`);
+  },
+});
+
+function delayText(delayMs = 0): string {
+  return delayMs === 0 ? "none" : formatDuration(delayMs);
+}
 
 export const clusterRemove = defineCommand({
   summary: "Removes a node from the consensus.",
@@ -90,6 +122,7 @@ function statusLines(status: GetClusterStatusResponse, nowMs: number, layout: Ta
     ["Leader", leaderText(status)],
     ["Store", `${status.storeKind} etcd ${status.storeVersion}`.trim()],
     ["Tolerates", toleranceText(status)],
+    ["Failover delay", status.failoverDelay === undefined ? "" : delayText(timestampMs(status.failoverDelay))],
   ];
   const members = memberTable(status.members, nowMs, layout);
   const loops = tableBelow(status.controlLoops, layout, [

@@ -74,7 +74,7 @@ export const vmSuspend = defineCommand({
 export const vmMigrate = defineCommand({
   summary: "Moves a running VM to another node.",
   description:
-    "The guest keeps its memory and its disks, and is halted only for a moment. A guest that changes its memory faster than the network carries it is slowed down. If it cannot move, it runs on where it is. Open connections to ports that answer only on its node end. Snapshots move along. If the new node has the copy of its disks, only the memory is sent, and the old node keeps the copy from then on. If a third node has the copy, one on the new node replaces it first, so the VM stays protected.",
+    "The guest keeps its memory and its disks, and is halted only for a moment. A guest that changes its memory faster than the network carries it is slowed down. If it cannot move, it runs on where it is. Open connections to ports that answer only on its node end. Snapshots move along. If the new node has the copy of its disks, only the memory is sent, and the old node keeps the copy from then on. If a third node has the copy, one on the new node replaces it first, so the VM stays protected. In a cluster of two nodes, a VM with two copies that you move off the server is frozen while the server is off, so use `blixard node drain` before you switch that off.",
   arguments: { vm: vmsArgument },
   options: {
     to: textOption(

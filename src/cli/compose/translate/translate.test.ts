@@ -352,3 +352,14 @@ x-blixard: { ${backup} }`,
     "compose.service=shop-report",
   ]);
 });
+
+test("a service chooses the failover delay of its VM or its group", () => {
+  const project = convertProject(
+    `${services(
+      "db: { image: a, volumes: [data:/data], x-blixard: { failover_delay: 2m } }",
+      "web: { image: a, restart: always, x-blixard: { failover_delay: 30s } }",
+    )}volumes: { data: }`,
+  );
+  assert.partialDeepStrictEqual(project.table("vm", "shop-db"), { failover_delay: "2m" });
+  assert.partialDeepStrictEqual(project.table("group", "shop-web"), { failover_delay: "30s" });
+});

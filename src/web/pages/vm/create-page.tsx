@@ -24,7 +24,7 @@ const groups: readonly (readonly [title: string, names: string])[] = [
     "env command entrypoint user workdir init stopSignal readOnly tmpfs shmSize sysctl ulimit addHost secretMode program startAfter readyPatience",
   ],
   ["Network", "egress egressRange address alias macAddress"],
-  ["Placement", "placement constraint affinity antiAffinity onNodeLoss acceptDiskLoss"],
+  ["Placement", "placement constraint affinity antiAffinity onNodeLoss failoverDelay acceptDiskLoss"],
   ["Start and restart", "stopped restart lifetime readyPort readyCommand bootTimeout stopTimeout watchdog"],
   ["Liveness check", "livePort livePath liveCommand liveTimeout"],
   ["Limits", "cpuLimit diskIops diskBandwidth"],

@@ -13,7 +13,45 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/cluster.proto.
  */
 export const file_blixard_v1_cluster: GenFile = /*@__PURE__*/
-  fileDesc("ChhibGl4YXJkL3YxL2NsdXN0ZXIucHJvdG8SCmJsaXhhcmQudjEiOQoTUmVtb3ZlU2VydmVyUmVxdWVzdBIMCgRub2RlGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSIWChRSZW1vdmVTZXJ2ZXJSZXNwb25zZSI6ChRSZWFkbWl0U2VydmVyUmVxdWVzdBIMCgRub2RlGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSIXChVSZWFkbWl0U2VydmVyUmVzcG9uc2UiMQoZUmVwbGFjZUF1dGhvcml0aWVzUmVxdWVzdBIUCgxvcGVyYXRpb25faWQYASABKAkiLgoaUmVwbGFjZUF1dGhvcml0aWVzUmVzcG9uc2USEAoIcmV2aXNpb24YASABKAQiFwoVU2F2ZUNsdXN0ZXJLZXlSZXF1ZXN0IioKFlNhdmVDbHVzdGVyS2V5UmVzcG9uc2USEAoIa2V5X2ZpbGUYASABKAkiMAoYUmVwbGFjZUNsdXN0ZXJLZXlSZXF1ZXN0EhQKDG9wZXJhdGlvbl9pZBgBIAEoCSIrChlSZXBsYWNlQ2x1c3RlcktleVJlc3BvbnNlEg4KBmtleV9pZBgBIAEoCSIXChVHZXRBdXRob3JpdGllc1JlcXVlc3Qi2gIKFkdldEF1dGhvcml0aWVzUmVzcG9uc2USGAoQbm9kZV9hdXRob3JpdGllcxgBIAMoCRIZChFzdG9yZV9hdXRob3JpdGllcxgCIAMoCRIMCgRzdGVwGAMgASgNEhIKCnN0ZXBfY291bnQYBCABKA0SGAoQc3RlcF9kZXNjcmlwdGlvbhgFIAEoCRIuCgpzdGFydF90aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIwCgxyZXBsYWNlX3RpbWUYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhUKDXBlbmRpbmdfbm9kZXMYCCADKAkSFAoMbWlzc2VkX25vZGVzGAkgAygJEhUKDXBlbmRpbmdfdXNlcnMYCiADKAkSFwoPcmVtb3ZlZF9zZXJ2ZXJzGAsgAygJEhAKCHJldmlzaW9uGAwgASgEIhUKE1NhdmVTbmFwc2hvdFJlcXVlc3QiJAoUU2F2ZVNuYXBzaG90UmVzcG9uc2USDAoEZGF0YRgBIAEoDCIZChdHZXRDbHVzdGVyU3RhdHVzUmVxdWVzdCK7AwoYR2V0Q2x1c3RlclN0YXR1c1Jlc3BvbnNlEhIKCmNsdXN0ZXJfaWQYASABKAkSDAoEbmFtZRgCIAEoCRIWCg5sZWFkZXJfbm9kZV9pZBgDIAEoCRIqCgdtZW1iZXJzGAQgAygLMhkuYmxpeGFyZC52MS5DbHVzdGVyTWVtYmVyEhIKCnN0b3JlX2tpbmQYBSABKAkSFQoNc3RvcmVfdmVyc2lvbhgGIAEoCRIYChB0b2xlcmF0ZWRfbG9zc2VzGAcgASgREhIKCm5vZGVfY291bnQYCCABKA0SLgoNY29udHJvbF9sb29wcxgJIAMoCzIXLmJsaXhhcmQudjEuQ29udHJvbExvb3ASEwoLc3RvcmVfZXJyb3IYCiABKAkSFwoPcmVtb3ZlZF9zZXJ2ZXJzGAsgAygJEk0KDWV0Y2RfcHJvYmxlbXMYDCADKAsyNi5ibGl4YXJkLnYxLkdldENsdXN0ZXJTdGF0dXNSZXNwb25zZS5FdGNkUHJvYmxlbXNFbnRyeRozChFFdGNkUHJvYmxlbXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIpECCgtDb250cm9sTG9vcBIMCgRuYW1lGAEgASgJEi4KCnN0YXJ0X3RpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEisKCGR1cmF0aW9uGAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEjUKB2NoYW5nZXMYBCADKAsyJC5ibGl4YXJkLnYxLkNvbnRyb2xMb29wLkNoYW5nZXNFbnRyeRIwCgpsYXN0X2Vycm9yGAUgASgLMhwuYmxpeGFyZC52MS5Db250cm9sTG9vcEVycm9yGi4KDENoYW5nZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKA06AjgBIlsKEENvbnRyb2xMb29wRXJyb3ISKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEY29kZRgCIAEoCRIPCgdtZXNzYWdlGAMgASgJIqUCCg1DbHVzdGVyTWVtYmVyEhEKCW1lbWJlcl9pZBgBIAEoCRIMCgRuYW1lGAIgASgJEg4KBmxlYWRlchgDIAEoCBIPCgdsZWFybmVyGAQgASgIEg8KB2hlYWx0aHkYBSABKAgSEQoJcmFmdF90ZXJtGAYgASgEEhIKCnJhZnRfaW5kZXgYByABKAQSGgoScmFmdF9hcHBsaWVkX2luZGV4GAggASgEEhsKE2RhdGFiYXNlX3NpemVfYnl0ZXMYCSABKAQSDgoGYWxhcm1zGAogAygJEg8KB25vZGVfaWQYCyABKAkSDwoHdmVyc2lvbhgMIAEoCRIvCgtyZXBvcnRfdGltZRgNIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAytgYKDkNsdXN0ZXJTZXJ2aWNlEmcKEEdldENsdXN0ZXJTdGF0dXMSIy5ibGl4YXJkLnYxLkdldENsdXN0ZXJTdGF0dXNSZXF1ZXN0GiQuYmxpeGFyZC52MS5HZXRDbHVzdGVyU3RhdHVzUmVzcG9uc2UiCPrKGAQIAlABElsKDFJlbW92ZVNlcnZlchIfLmJsaXhhcmQudjEuUmVtb3ZlU2VydmVyUmVxdWVzdBogLmJsaXhhcmQudjEuUmVtb3ZlU2VydmVyUmVzcG9uc2UiCPrKGAQIBBABEl4KDVJlYWRtaXRTZXJ2ZXISIC5ibGl4YXJkLnYxLlJlYWRtaXRTZXJ2ZXJSZXF1ZXN0GiEuYmxpeGFyZC52MS5SZWFkbWl0U2VydmVyUmVzcG9uc2UiCPrKGAQIBBABEm0KElJlcGxhY2VBdXRob3JpdGllcxIlLmJsaXhhcmQudjEuUmVwbGFjZUF1dGhvcml0aWVzUmVxdWVzdBomLmJsaXhhcmQudjEuUmVwbGFjZUF1dGhvcml0aWVzUmVzcG9uc2UiCPrKGAQIBBABEl8KDkdldEF1dGhvcml0aWVzEiEuYmxpeGFyZC52MS5HZXRBdXRob3JpdGllc1JlcXVlc3QaIi5ibGl4YXJkLnYxLkdldEF1dGhvcml0aWVzUmVzcG9uc2UiBvrKGAIIBBJhCg5TYXZlQ2x1c3RlcktleRIhLmJsaXhhcmQudjEuU2F2ZUNsdXN0ZXJLZXlSZXF1ZXN0GiIuYmxpeGFyZC52MS5TYXZlQ2x1c3RlcktleVJlc3BvbnNlIgj6yhgECAQQARJsChFSZXBsYWNlQ2x1c3RlcktleRIkLmJsaXhhcmQudjEuUmVwbGFjZUNsdXN0ZXJLZXlSZXF1ZXN0GiUuYmxpeGFyZC52MS5SZXBsYWNlQ2x1c3RlcktleVJlc3BvbnNlIgr6yhgGCAQQASABEl0KDFNhdmVTbmFwc2hvdBIfLmJsaXhhcmQudjEuU2F2ZVNuYXBzaG90UmVxdWVzdBogLmJsaXhhcmQudjEuU2F2ZVNuYXBzaG90UmVzcG9uc2UiCPrKGAQIBBABMAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChhibGl4YXJkL3YxL2NsdXN0ZXIucHJvdG8SCmJsaXhhcmQudjEiXwoUVXBkYXRlQ2x1c3RlclJlcXVlc3QSMQoOZmFpbG92ZXJfZGVsYXkYASABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFAoMb3BlcmF0aW9uX2lkGAIgASgJIhcKFVVwZGF0ZUNsdXN0ZXJSZXNwb25zZSI5ChNSZW1vdmVTZXJ2ZXJSZXF1ZXN0EgwKBG5vZGUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJIhYKFFJlbW92ZVNlcnZlclJlc3BvbnNlIjoKFFJlYWRtaXRTZXJ2ZXJSZXF1ZXN0EgwKBG5vZGUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJIhcKFVJlYWRtaXRTZXJ2ZXJSZXNwb25zZSIxChlSZXBsYWNlQXV0aG9yaXRpZXNSZXF1ZXN0EhQKDG9wZXJhdGlvbl9pZBgBIAEoCSIuChpSZXBsYWNlQXV0aG9yaXRpZXNSZXNwb25zZRIQCghyZXZpc2lvbhgBIAEoBCIXChVTYXZlQ2x1c3RlcktleVJlcXVlc3QiKgoWU2F2ZUNsdXN0ZXJLZXlSZXNwb25zZRIQCghrZXlfZmlsZRgBIAEoCSIwChhSZXBsYWNlQ2x1c3RlcktleVJlcXVlc3QSFAoMb3BlcmF0aW9uX2lkGAEgASgJIisKGVJlcGxhY2VDbHVzdGVyS2V5UmVzcG9uc2USDgoGa2V5X2lkGAEgASgJIhcKFUdldEF1dGhvcml0aWVzUmVxdWVzdCLaAgoWR2V0QXV0aG9yaXRpZXNSZXNwb25zZRIYChBub2RlX2F1dGhvcml0aWVzGAEgAygJEhkKEXN0b3JlX2F1dGhvcml0aWVzGAIgAygJEgwKBHN0ZXAYAyABKA0SEgoKc3RlcF9jb3VudBgEIAEoDRIYChBzdGVwX2Rlc2NyaXB0aW9uGAUgASgJEi4KCnN0YXJ0X3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjAKDHJlcGxhY2VfdGltZRgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFQoNcGVuZGluZ19ub2RlcxgIIAMoCRIUCgxtaXNzZWRfbm9kZXMYCSADKAkSFQoNcGVuZGluZ191c2VycxgKIAMoCRIXCg9yZW1vdmVkX3NlcnZlcnMYCyADKAkSEAoIcmV2aXNpb24YDCABKAQiFQoTU2F2ZVNuYXBzaG90UmVxdWVzdCIkChRTYXZlU25hcHNob3RSZXNwb25zZRIMCgRkYXRhGAEgASgMIhkKF0dldENsdXN0ZXJTdGF0dXNSZXF1ZXN0Iu4DChhHZXRDbHVzdGVyU3RhdHVzUmVzcG9uc2USEgoKY2x1c3Rlcl9pZBgBIAEoCRIMCgRuYW1lGAIgASgJEhYKDmxlYWRlcl9ub2RlX2lkGAMgASgJEioKB21lbWJlcnMYBCADKAsyGS5ibGl4YXJkLnYxLkNsdXN0ZXJNZW1iZXISEgoKc3RvcmVfa2luZBgFIAEoCRIVCg1zdG9yZV92ZXJzaW9uGAYgASgJEhgKEHRvbGVyYXRlZF9sb3NzZXMYByABKBESEgoKbm9kZV9jb3VudBgIIAEoDRIuCg1jb250cm9sX2xvb3BzGAkgAygLMhcuYmxpeGFyZC52MS5Db250cm9sTG9vcBITCgtzdG9yZV9lcnJvchgKIAEoCRIXCg9yZW1vdmVkX3NlcnZlcnMYCyADKAkSTQoNZXRjZF9wcm9ibGVtcxgMIAMoCzI2LmJsaXhhcmQudjEuR2V0Q2x1c3RlclN0YXR1c1Jlc3BvbnNlLkV0Y2RQcm9ibGVtc0VudHJ5EjEKDmZhaWxvdmVyX2RlbGF5GDwgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uGjMKEUV0Y2RQcm9ibGVtc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEikQIKC0NvbnRyb2xMb29wEgwKBG5hbWUYASABKAkSLgoKc3RhcnRfdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKwoIZHVyYXRpb24YAyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SNQoHY2hhbmdlcxgEIAMoCzIkLmJsaXhhcmQudjEuQ29udHJvbExvb3AuQ2hhbmdlc0VudHJ5EjAKCmxhc3RfZXJyb3IYBSABKAsyHC5ibGl4YXJkLnYxLkNvbnRyb2xMb29wRXJyb3IaLgoMQ2hhbmdlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoDToCOAEiWwoQQ29udHJvbExvb3BFcnJvchIoCgR0aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIMCgRjb2RlGAIgASgJEg8KB21lc3NhZ2UYAyABKAkipQIKDUNsdXN0ZXJNZW1iZXISEQoJbWVtYmVyX2lkGAEgASgJEgwKBG5hbWUYAiABKAkSDgoGbGVhZGVyGAMgASgIEg8KB2xlYXJuZXIYBCABKAgSDwoHaGVhbHRoeRgFIAEoCBIRCglyYWZ0X3Rlcm0YBiABKAQSEgoKcmFmdF9pbmRleBgHIAEoBBIaChJyYWZ0X2FwcGxpZWRfaW5kZXgYCCABKAQSGwoTZGF0YWJhc2Vfc2l6ZV9ieXRlcxgJIAEoBBIOCgZhbGFybXMYCiADKAkSDwoHbm9kZV9pZBgLIAEoCRIPCgd2ZXJzaW9uGAwgASgJEi8KC3JlcG9ydF90aW1lGA0gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcDKWBwoOQ2x1c3RlclNlcnZpY2USZwoQR2V0Q2x1c3RlclN0YXR1cxIjLmJsaXhhcmQudjEuR2V0Q2x1c3RlclN0YXR1c1JlcXVlc3QaJC5ibGl4YXJkLnYxLkdldENsdXN0ZXJTdGF0dXNSZXNwb25zZSII+soYBAgCUAESXgoNVXBkYXRlQ2x1c3RlchIgLmJsaXhhcmQudjEuVXBkYXRlQ2x1c3RlclJlcXVlc3QaIS5ibGl4YXJkLnYxLlVwZGF0ZUNsdXN0ZXJSZXNwb25zZSII+soYBAgEEAESWwoMUmVtb3ZlU2VydmVyEh8uYmxpeGFyZC52MS5SZW1vdmVTZXJ2ZXJSZXF1ZXN0GiAuYmxpeGFyZC52MS5SZW1vdmVTZXJ2ZXJSZXNwb25zZSII+soYBAgEEAESXgoNUmVhZG1pdFNlcnZlchIgLmJsaXhhcmQudjEuUmVhZG1pdFNlcnZlclJlcXVlc3QaIS5ibGl4YXJkLnYxLlJlYWRtaXRTZXJ2ZXJSZXNwb25zZSII+soYBAgEEAESbQoSUmVwbGFjZUF1dGhvcml0aWVzEiUuYmxpeGFyZC52MS5SZXBsYWNlQXV0aG9yaXRpZXNSZXF1ZXN0GiYuYmxpeGFyZC52MS5SZXBsYWNlQXV0aG9yaXRpZXNSZXNwb25zZSII+soYBAgEEAESXwoOR2V0QXV0aG9yaXRpZXMSIS5ibGl4YXJkLnYxLkdldEF1dGhvcml0aWVzUmVxdWVzdBoiLmJsaXhhcmQudjEuR2V0QXV0aG9yaXRpZXNSZXNwb25zZSIG+soYAggEEmEKDlNhdmVDbHVzdGVyS2V5EiEuYmxpeGFyZC52MS5TYXZlQ2x1c3RlcktleVJlcXVlc3QaIi5ibGl4YXJkLnYxLlNhdmVDbHVzdGVyS2V5UmVzcG9uc2UiCPrKGAQIBBABEmwKEVJlcGxhY2VDbHVzdGVyS2V5EiQuYmxpeGFyZC52MS5SZXBsYWNlQ2x1c3RlcktleVJlcXVlc3QaJS5ibGl4YXJkLnYxLlJlcGxhY2VDbHVzdGVyS2V5UmVzcG9uc2UiCvrKGAYIBBABIAESXQoMU2F2ZVNuYXBzaG90Eh8uYmxpeGFyZC52MS5TYXZlU25hcHNob3RSZXF1ZXN0GiAuYmxpeGFyZC52MS5TYXZlU25hcHNob3RSZXNwb25zZSII+soYBAgEEAEwAWIGcHJvdG8z", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+
+/**
+ * @generated from message blixard.v1.UpdateClusterRequest
+ */
+export type UpdateClusterRequest = Message<"blixard.v1.UpdateClusterRequest"> & {
+  /**
+   * The cluster waits this long for a silent node, before it starts or replaces its VMs elsewhere. From 1 s to 1 h. Zero
+   * removes the delay. The delay of a VM takes precedence.
+   *
+   * @generated from field: google.protobuf.Duration failover_delay = 1;
+   */
+  failoverDelay?: Duration | undefined;
+
+  /**
+   * @generated from field: string operation_id = 2;
+   */
+  operationId: string;
+};
+
+/**
+ * Describes the message blixard.v1.UpdateClusterRequest.
+ * Use `create(UpdateClusterRequestSchema)` to create a new message.
+ */
+export const UpdateClusterRequestSchema: GenMessage<UpdateClusterRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_cluster, 0);
+
+/**
+ * @generated from message blixard.v1.UpdateClusterResponse
+ */
+export type UpdateClusterResponse = Message<"blixard.v1.UpdateClusterResponse"> & {
+};
+
+/**
+ * Describes the message blixard.v1.UpdateClusterResponse.
+ * Use `create(UpdateClusterResponseSchema)` to create a new message.
+ */
+export const UpdateClusterResponseSchema: GenMessage<UpdateClusterResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_cluster, 1);
 
 /**
  * @generated from message blixard.v1.RemoveServerRequest
@@ -37,7 +75,7 @@ export type RemoveServerRequest = Message<"blixard.v1.RemoveServerRequest"> & {
  * Use `create(RemoveServerRequestSchema)` to create a new message.
  */
 export const RemoveServerRequestSchema: GenMessage<RemoveServerRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 0);
+  messageDesc(file_blixard_v1_cluster, 2);
 
 /**
  * @generated from message blixard.v1.RemoveServerResponse
@@ -50,7 +88,7 @@ export type RemoveServerResponse = Message<"blixard.v1.RemoveServerResponse"> & 
  * Use `create(RemoveServerResponseSchema)` to create a new message.
  */
 export const RemoveServerResponseSchema: GenMessage<RemoveServerResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 1);
+  messageDesc(file_blixard_v1_cluster, 3);
 
 /**
  * @generated from message blixard.v1.ReadmitServerRequest
@@ -74,7 +112,7 @@ export type ReadmitServerRequest = Message<"blixard.v1.ReadmitServerRequest"> & 
  * Use `create(ReadmitServerRequestSchema)` to create a new message.
  */
 export const ReadmitServerRequestSchema: GenMessage<ReadmitServerRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 2);
+  messageDesc(file_blixard_v1_cluster, 4);
 
 /**
  * @generated from message blixard.v1.ReadmitServerResponse
@@ -87,7 +125,7 @@ export type ReadmitServerResponse = Message<"blixard.v1.ReadmitServerResponse"> 
  * Use `create(ReadmitServerResponseSchema)` to create a new message.
  */
 export const ReadmitServerResponseSchema: GenMessage<ReadmitServerResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 3);
+  messageDesc(file_blixard_v1_cluster, 5);
 
 /**
  * @generated from message blixard.v1.ReplaceAuthoritiesRequest
@@ -104,7 +142,7 @@ export type ReplaceAuthoritiesRequest = Message<"blixard.v1.ReplaceAuthoritiesRe
  * Use `create(ReplaceAuthoritiesRequestSchema)` to create a new message.
  */
 export const ReplaceAuthoritiesRequestSchema: GenMessage<ReplaceAuthoritiesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 4);
+  messageDesc(file_blixard_v1_cluster, 6);
 
 /**
  * @generated from message blixard.v1.ReplaceAuthoritiesResponse
@@ -123,7 +161,7 @@ export type ReplaceAuthoritiesResponse = Message<"blixard.v1.ReplaceAuthoritiesR
  * Use `create(ReplaceAuthoritiesResponseSchema)` to create a new message.
  */
 export const ReplaceAuthoritiesResponseSchema: GenMessage<ReplaceAuthoritiesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 5);
+  messageDesc(file_blixard_v1_cluster, 7);
 
 /**
  * @generated from message blixard.v1.SaveClusterKeyRequest
@@ -136,7 +174,7 @@ export type SaveClusterKeyRequest = Message<"blixard.v1.SaveClusterKeyRequest"> 
  * Use `create(SaveClusterKeyRequestSchema)` to create a new message.
  */
 export const SaveClusterKeyRequestSchema: GenMessage<SaveClusterKeyRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 6);
+  messageDesc(file_blixard_v1_cluster, 8);
 
 /**
  * @generated from message blixard.v1.SaveClusterKeyResponse
@@ -155,7 +193,7 @@ export type SaveClusterKeyResponse = Message<"blixard.v1.SaveClusterKeyResponse"
  * Use `create(SaveClusterKeyResponseSchema)` to create a new message.
  */
 export const SaveClusterKeyResponseSchema: GenMessage<SaveClusterKeyResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 7);
+  messageDesc(file_blixard_v1_cluster, 9);
 
 /**
  * @generated from message blixard.v1.ReplaceClusterKeyRequest
@@ -172,7 +210,7 @@ export type ReplaceClusterKeyRequest = Message<"blixard.v1.ReplaceClusterKeyRequ
  * Use `create(ReplaceClusterKeyRequestSchema)` to create a new message.
  */
 export const ReplaceClusterKeyRequestSchema: GenMessage<ReplaceClusterKeyRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 8);
+  messageDesc(file_blixard_v1_cluster, 10);
 
 /**
  * @generated from message blixard.v1.ReplaceClusterKeyResponse
@@ -191,7 +229,7 @@ export type ReplaceClusterKeyResponse = Message<"blixard.v1.ReplaceClusterKeyRes
  * Use `create(ReplaceClusterKeyResponseSchema)` to create a new message.
  */
 export const ReplaceClusterKeyResponseSchema: GenMessage<ReplaceClusterKeyResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 9);
+  messageDesc(file_blixard_v1_cluster, 11);
 
 /**
  * @generated from message blixard.v1.GetAuthoritiesRequest
@@ -204,7 +242,7 @@ export type GetAuthoritiesRequest = Message<"blixard.v1.GetAuthoritiesRequest"> 
  * Use `create(GetAuthoritiesRequestSchema)` to create a new message.
  */
 export const GetAuthoritiesRequestSchema: GenMessage<GetAuthoritiesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 10);
+  messageDesc(file_blixard_v1_cluster, 12);
 
 /**
  * @generated from message blixard.v1.GetAuthoritiesResponse
@@ -296,7 +334,7 @@ export type GetAuthoritiesResponse = Message<"blixard.v1.GetAuthoritiesResponse"
  * Use `create(GetAuthoritiesResponseSchema)` to create a new message.
  */
 export const GetAuthoritiesResponseSchema: GenMessage<GetAuthoritiesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 11);
+  messageDesc(file_blixard_v1_cluster, 13);
 
 /**
  * @generated from message blixard.v1.SaveSnapshotRequest
@@ -309,7 +347,7 @@ export type SaveSnapshotRequest = Message<"blixard.v1.SaveSnapshotRequest"> & {
  * Use `create(SaveSnapshotRequestSchema)` to create a new message.
  */
 export const SaveSnapshotRequestSchema: GenMessage<SaveSnapshotRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 12);
+  messageDesc(file_blixard_v1_cluster, 14);
 
 /**
  * @generated from message blixard.v1.SaveSnapshotResponse
@@ -328,7 +366,7 @@ export type SaveSnapshotResponse = Message<"blixard.v1.SaveSnapshotResponse"> & 
  * Use `create(SaveSnapshotResponseSchema)` to create a new message.
  */
 export const SaveSnapshotResponseSchema: GenMessage<SaveSnapshotResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 13);
+  messageDesc(file_blixard_v1_cluster, 15);
 
 /**
  * @generated from message blixard.v1.GetClusterStatusRequest
@@ -341,7 +379,7 @@ export type GetClusterStatusRequest = Message<"blixard.v1.GetClusterStatusReques
  * Use `create(GetClusterStatusRequestSchema)` to create a new message.
  */
 export const GetClusterStatusRequestSchema: GenMessage<GetClusterStatusRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 14);
+  messageDesc(file_blixard_v1_cluster, 16);
 
 /**
  * @generated from message blixard.v1.GetClusterStatusResponse
@@ -420,6 +458,13 @@ export type GetClusterStatusResponse = Message<"blixard.v1.GetClusterStatusRespo
    * @generated from field: map<string, string> etcd_problems = 12;
    */
   etcdProblems: { [key: string]: string };
+
+  /**
+   * See UpdateClusterRequest. Absent: the cluster has no delay.
+   *
+   * @generated from field: google.protobuf.Duration failover_delay = 60;
+   */
+  failoverDelay?: Duration | undefined;
 };
 
 /**
@@ -427,7 +472,7 @@ export type GetClusterStatusResponse = Message<"blixard.v1.GetClusterStatusRespo
  * Use `create(GetClusterStatusResponseSchema)` to create a new message.
  */
 export const GetClusterStatusResponseSchema: GenMessage<GetClusterStatusResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 15);
+  messageDesc(file_blixard_v1_cluster, 17);
 
 /**
  * The last pass of a control loop.
@@ -470,7 +515,7 @@ export type ControlLoop = Message<"blixard.v1.ControlLoop"> & {
  * Use `create(ControlLoopSchema)` to create a new message.
  */
 export const ControlLoopSchema: GenMessage<ControlLoop> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 16);
+  messageDesc(file_blixard_v1_cluster, 18);
 
 /**
  * @generated from message blixard.v1.ControlLoopError
@@ -497,7 +542,7 @@ export type ControlLoopError = Message<"blixard.v1.ControlLoopError"> & {
  * Use `create(ControlLoopErrorSchema)` to create a new message.
  */
 export const ControlLoopErrorSchema: GenMessage<ControlLoopError> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 17);
+  messageDesc(file_blixard_v1_cluster, 19);
 
 /**
  * @generated from message blixard.v1.ClusterMember
@@ -580,7 +625,7 @@ export type ClusterMember = Message<"blixard.v1.ClusterMember"> & {
  * Use `create(ClusterMemberSchema)` to create a new message.
  */
 export const ClusterMemberSchema: GenMessage<ClusterMember> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 18);
+  messageDesc(file_blixard_v1_cluster, 20);
 
 /**
  * @generated from service blixard.v1.ClusterService
@@ -593,6 +638,16 @@ export const ClusterService: GenService<{
     methodKind: "unary";
     input: typeof GetClusterStatusRequestSchema;
     output: typeof GetClusterStatusResponseSchema;
+  },
+  /**
+   * Changes the settings of the cluster. They apply at once, also to nodes that are silent already.
+   *
+   * @generated from rpc blixard.v1.ClusterService.UpdateCluster
+   */
+  updateCluster: {
+    methodKind: "unary";
+    input: typeof UpdateClusterRequestSchema;
+    output: typeof UpdateClusterResponseSchema;
   },
   /**
    * Removes a node from the consensus; another eligible node replaces it. Its VMs keep running.
