@@ -65,6 +65,7 @@ export function stateReason({ status }: Vm): string {
 const moveCauses: Readonly<Record<string, string>> = {
   requested: "on request",
   drained: "which was drained",
+  only_server: "to the only server",
   older_disks: "back to older disks",
 };
 

@@ -32,9 +32,9 @@ test("the logs of a service have output and records, also from while a daemon wa
     await importDemoImage(server.node);
     await run("network", "create", "inside");
     await run("service", "create", "web", "--network", "inside", "--select", "app=web", "--port", "80");
-    for (const name of ["web-1", "web-2"]) {
+    for (const [name, { id }] of Object.entries({ "web-1": server, "web-2": agent })) {
       const settings = ["--image", "demo", "--memory", "128MiB", "--network", "inside", "--label", "app=web"];
-      await run("vm", "create", name, ...settings, "--wait");
+      await run("vm", "create", name, ...settings, "--constraint", `machine=${id}`, "--wait");
       // The console's shell starts after the guest is ready, and its prompt would be the beginning of a counted line.
       await waitFor("the prompt", async () => (await run("vm", "logs", name)).stdout.includes("/ # "));
       await run("vm", "exec", name, "--", "sh", "-c", COUNT);

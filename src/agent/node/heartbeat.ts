@@ -189,7 +189,8 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
     },
     async stop() {
       await loop.stop();
-      if (!isFencing(knownRule) || leaseId === undefined) return;
+      // No other server would notice the absence of one that does not fence.
+      if ((registration().server && !isFencing(knownRule)) || leaseId === undefined) return;
       const farewell = register(knownRule, PLANNED_ABSENCE_MS);
       // Without this request, the lease ends as if the node had crashed.
       await atMost(clock, FAREWELL_TIMEOUT_MS, farewell).catch(() => undefined);

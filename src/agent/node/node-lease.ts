@@ -73,7 +73,8 @@ export function createNodeLeaseKeeper(options: NodeLeaseOptions): NodeLeaseKeepe
     async renew(grant, heartbeat, registered) {
       const { id: nodeId, apiAddress = "" } = ownNode();
       const hasDeadline = grant.mustFence || isFencing(registered);
-      const listens = grant.witnesses?.includes(apiAddress) === true || (hasDeadline && isOnLoopback(apiAddress));
+      const isJudged = hasDeadline || grant.witnesses !== undefined;
+      const listens = grant.witnesses?.includes(apiAddress) === true || (isJudged && isOnLoopback(apiAddress));
       if (!hasDeadline && !mayHaveDeadline && !listens) return;
       const before = silent;
       const witnesses = witnessesFor([registered, ruleFor(grant)]);

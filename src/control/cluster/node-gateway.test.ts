@@ -133,6 +133,13 @@ test("guests of the only server have no fencing deadline, because no other node 
   await waitFor("both to be known", () => cache.snapshot().nodes().length === 2);
   assert.deepEqual([await mustFence("server"), await mustFence("agent")], [true, true], "the servers are unknown");
   await invite("server");
+  assert.deepEqual(
+    [await mustFence("server"), await mustFence("agent")],
+    [false, false],
+    "nor have those of one agent",
+  );
+  await mustFence("third");
+  await waitFor("the third to be known", () => cache.snapshot().nodes().length === 3);
   assert.deepEqual([await mustFence("server"), await mustFence("agent")], [false, true]);
   await invite("agent");
   assert.deepEqual([await mustFence("server"), await mustFence("agent")], [true, true]);

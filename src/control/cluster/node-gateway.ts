@@ -30,7 +30,7 @@ import type { ImageManifest } from "#model/image/image.ts";
 import { versionNotFound } from "#model/image/file-archives.ts";
 import { checkRelease } from "#model/cluster/release.ts";
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
-import { nodeIdsWithMember } from "#store/cache/node-members.ts";
+import { nodeIdsWithMember, nodePairOf } from "#store/cache/node-members.ts";
 import type { ImageRepository } from "#store/repositories/image-repository.ts";
 import type { JobRepository } from "#store/repositories/job-repository.ts";
 import type { NodeLease, NodeRepository } from "#store/repositories/node-repository.ts";
@@ -142,7 +142,8 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
     return {
       leaseId,
       ttlMs,
-      mustFence: registrations.size > 1 && !isOnlyServer,
+      // The agent of two nodes cannot tell a server that is off from a cut link, so a lease would tie it to both machines.
+      mustFence: registrations.size > 1 && !isOnlyServer && nodePairOf(view) === undefined,
       ...witnessesOf(view, members),
       servers: view.serverAddresses(),
       publicServers: view.publicServerAddresses(),

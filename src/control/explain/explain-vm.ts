@@ -205,6 +205,7 @@ const moveCauses: Readonly<Record<VmMoveReason, (move: VmMove) => string>> = {
   node_lost: ({ fromNodeId }) => `${fromNodeId} was lost`,
   drained: ({ fromNodeId }) => `${fromNodeId} was drained`,
   requested: ({ caller }) => `${actorOf(caller)} asked for the move`,
+  only_server: () => "with two nodes, it is safest on the server",
   older_disks: () => "it went back to older disks",
 };
 

@@ -155,12 +155,12 @@ function mayEvict(vm: Vm): boolean {
 }
 
 /** A drain waits for this, unless it has failed. A detach can wait for the drain itself, so other volumes do not count. */
-function isChangingDisks(vm: Vm): boolean {
+export function isChangingDisks(vm: Vm): boolean {
   return volumesOf(vm).some((disk) => isOwn(disk) && findVolumeReport(vm.status, disk) === undefined);
 }
 
 /** The migration, or why there is none. */
-function tryMigration(
+export function tryMigration(
   view: StoreView,
   vm: Vm,
   request: DrainLimits & Partial<MigrationRequest>,
@@ -190,7 +190,7 @@ function wasCancelled(view: StoreView, nodeId: string, vmId: string): boolean {
   return lastFailure(view, nodeId, vmId)?.isCancelled === true;
 }
 
-function countFailures(last: VmMigration | undefined): number {
+export function countFailures(last: VmMigration | undefined): number {
   return last === undefined ? 0 : (last.earlierFailures ?? 0) + 1;
 }
 

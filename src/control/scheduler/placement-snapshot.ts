@@ -9,6 +9,7 @@ import { keepsFoundDisks } from "#disks/rules/vm-disk-sets.ts";
 import { fixedPortsOf, requiredAddressesOf } from "#model/vm/vm-network.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { resourcesOfVm } from "#model/cluster/vm-resources.ts";
+import { nodePairOf } from "#store/cache/node-members.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { neighbourOf } from "#store/cache/vm-index.ts";
 import { MAXIMUM_NAMED_VMS, type PendingVm, type SchedulableNode } from "./nodes-and-vms.ts";
@@ -27,6 +28,7 @@ export function placementSnapshot(
     placed: view.neighbours,
     leaving: leaving.flatMap(({ id }) => neighbourOf(view.vm(id)) ?? []),
     maximumVmsPerNode,
+    favouredNodeId: nodePairOf(view)?.serverId,
   };
 }
 

@@ -6,6 +6,8 @@
  * affects fewer VMs, and neighbours disturb each other less. The disadvantage is fragmentation, which
  * `blixard.node.fragmentation` shows. The oldest VMs are placed first. A VM that fits nowhere does not block others.
  *
+ * With two nodes, the server comes first instead (`moves/plan-return-to-server.ts`). Members of a group still spread.
+ *
  * A VM keeps its node and its resources until it is deleted, even while it is stopped, so that it can always start
  * again. A refusal therefore shows what stopped VMs hold.
  */
@@ -25,6 +27,8 @@ export interface PlacementSnapshot {
   /** These placed VMs will move. */
   readonly leaving: Iterable<Neighbour>;
   readonly maximumVmsPerNode: number;
+  /** This node gets every VM that it suits, unless the VM has its data elsewhere, or a sibling there. */
+  readonly favouredNodeId?: string | undefined;
 }
 
 export interface PlacementDecision {
@@ -70,7 +74,8 @@ export function createPlacementPlanner(snapshot: PlacementSnapshot): PlacementPl
     place(vm) {
       const fit = fitOf(vm);
       const { best: usual, choiceCount } = chooseRoom(rooms, fit, vm.rules.placement);
-      const best = findPreferred(rooms, fit, vm) ?? findApartFromSiblings(rooms, fit, vm, neighbours) ?? usual;
+      const preferred = findFirstSuitable(rooms, fit, preferredNodesOf(vm, snapshot.favouredNodeId, neighbours));
+      const best = preferred ?? findApartFromSiblings(rooms, fit, vm, neighbours) ?? usual;
       const room = rooms[best];
       if (room === undefined) return refuse(vm, (fit.explanation ??= explainRefusals(rooms, fit.refusals, vm)));
       const passedOver =
@@ -83,9 +88,19 @@ export function createPlacementPlanner(snapshot: PlacementSnapshot): PlacementPl
   };
 }
 
-function findPreferred(rooms: readonly Room[], { shares }: Fit, { preferredNodeIds }: PendingVm): number | undefined {
-  return preferredNodeIds
-    ?.map((nodeId) => rooms.findIndex(({ id }) => id === nodeId))
+function preferredNodesOf(vm: PendingVm, favouredNodeId: string | undefined, neighbours: Neighbours) {
+  const { preferredNodeIds = [], owner, project } = vm;
+  if (favouredNodeId === undefined) return preferredNodeIds;
+  if (preferredNodeIds.includes(favouredNodeId)) return [favouredNodeId, ...preferredNodeIds];
+  // Members of other versions are about to go, so they do not count.
+  const hasSibling =
+    owner !== undefined && neighbours.countSiblings(project, siblingKeysOf(owner)[0], favouredNodeId) > 0;
+  return hasSibling ? preferredNodeIds : [...preferredNodeIds, favouredNodeId];
+}
+
+function findFirstSuitable(rooms: readonly Room[], { shares }: Fit, nodeIds: readonly string[]): number | undefined {
+  return nodeIds
+    .map((nodeId) => rooms.findIndex(({ id }) => id === nodeId))
     .find((index) => !Number.isNaN(shares[index] ?? Number.NaN));
 }
 

@@ -19,6 +19,7 @@ import { isEnding } from "#model/vm/vm-intent.ts";
 import type { PlacementRefusal, VmDiskCopy, VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
+import { onlyServerOf } from "#store/cache/node-members.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { planRepair } from "./plan-scrub.ts";
 import type { Expiry } from "#control/loop/expiry.ts";
@@ -117,7 +118,7 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number, expiry: Expiry)
     const isLeaving = pending.leavingNodeIds.includes(pending.preferredNodeIds[0] ?? "");
     if (isLeaving && Math.abs(timeMs - (placement.diskCopy?.timeMs ?? 0)) < PATIENCE_MS) return undefined;
     const last = current === undefined ? placement.diskCopy : placement.nextDiskCopy;
-    const decision = placeCopy(plannerFor(view, from), pending, last?.failedDrive?.nodeId);
+    const decision = placeCopy(plannerFor(view, from), pending, listLastResorts(view, pending, last));
     // That node is suitable in a moment. A refusal would tell a drain not to wait for the new copy.
     if (decision.nodeId === undefined && decision.refusals.some((one) => isAboutToFit(placement, one)))
       return undefined;
@@ -134,11 +135,22 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number, expiry: Expiry)
   };
 }
 
-/** A node whose drive has ended a copy is the last resort. Filling a copy does not stop the guest, and tests that drive. */
-function placeCopy(planner: PlacementPlanner, pending: PendingVm, failedNodeId: string | undefined): PlacementDecision {
-  if (failedNodeId === undefined) return planner.place(pending);
-  const elsewhere = planner.place({ ...pending, leavingNodeIds: [...pending.leavingNodeIds, failedNodeId] });
-  return elsewhere.nodeId === undefined ? planner.place(pending) : elsewhere;
+/**
+ * These nodes get a copy only if no other one is suitable. The worst comes first.
+ *
+ * - Its drive has ended the last copy. Filling a copy does not stop the guest, and tests that drive.
+ * - It is the only server, and has no older disks. While it is off, nobody could end the copy, so the guest is frozen.
+ */
+function listLastResorts(view: StoreView, pending: PendingVm, last: VmDiskCopy | undefined): readonly string[] {
+  const serverId = onlyServerOf(view);
+  const needsAllData = pending.preferredNodeIds?.[0] !== serverId;
+  return [last?.failedDrive?.nodeId, needsAllData ? serverId : undefined].filter((nodeId) => nodeId !== undefined);
+}
+
+function placeCopy(planner: PlacementPlanner, pending: PendingVm, lastResorts: readonly string[]): PlacementDecision {
+  if (lastResorts.length === 0) return planner.place(pending);
+  const elsewhere = planner.place({ ...pending, leavingNodeIds: [...pending.leavingNodeIds, ...lastResorts] });
+  return elsewhere.nodeId === undefined ? placeCopy(planner, pending, lastResorts.slice(0, -1)) : elsewhere;
 }
 
 /** A short absence of the next copy's node must not cost the complete copy. A long one must not hold the drain up. */

@@ -8,7 +8,7 @@ export interface LeaseGrant {
   readonly ttlMs: number;
   /**
    * VMs of this node may start on other nodes when its lease expires, so its guests must have stopped by then. False in a
-   * cluster with a single node.
+   * cluster with a single node, for the only server, and for its agent if it has only one.
    */
   readonly mustFence: boolean;
   /**

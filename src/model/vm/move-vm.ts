@@ -81,6 +81,7 @@ function describeMove({ move, nodeId }: Destination): string {
     case "drained":
       return `${move.fromNodeId} was drained`;
     case "requested":
+    case "only_server":
       return `the VM moved to ${nodeId}`;
     case "older_disks":
       return "the VM went back to older disks";

@@ -162,7 +162,7 @@ export interface PlacementEvent {
   readonly move: VmMove | undefined;
 }
 
-export const vmMoveReasons = ["node_lost", "drained", "requested", "older_disks"] as const;
+export const vmMoveReasons = ["node_lost", "drained", "requested", "only_server", "older_disks"] as const;
 export type VmMoveReason = (typeof vmMoveReasons)[number];
 
 export interface VmMove {
