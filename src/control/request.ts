@@ -17,6 +17,8 @@ export interface Request {
   readonly project?: string | undefined;
   /** The request runs with the rights of this principal. Default: the owner of the node. */
   readonly principal?: Principal | undefined;
+  /** A step of a rollback or an undo has these: see `LastWriter.restoredApplyIds`. */
+  readonly restoredApplyIds?: readonly string[] | undefined;
   /** Other steps of the same apply need these addresses: see `KindView.reservedAddresses`. */
   readonly reservedAddresses?: ReadonlySet<string> | undefined;
 }

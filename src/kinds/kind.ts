@@ -124,12 +124,16 @@ export interface AssignRequest<T extends KindMessage> {
   readonly before: ObjectOf<T> | undefined;
   /** The request has the whole spec, or a setting that VMs get when they start. Its value may be the stored one. */
   readonly restatesVm: boolean;
+  /** An apply changes the object, so the spec is complete. */
+  readonly isApplied?: boolean | undefined;
   readonly returnsTo?: EarlierVersion | undefined;
 }
 
 /** An apply that goes back gives an object the version that it had. That of a secret has only its number. */
 export interface EarlierVersion extends PinnedVm {
   readonly number: number;
+  /** See `GroupAssigned.isCountDeclared`. */
+  readonly isCountDeclared?: boolean;
 }
 
 /** Declarations of kinds read the cluster through this view. The watch cache implements it. */
@@ -225,6 +229,8 @@ interface KindRules<T extends KindMessage> {
   normalize?(spec: SpecOf<T>): SpecOf<T>;
   /** Returns the spec of a file with what the cluster has changed by itself since, which an apply must not take back. */
   carryOver?(before: SpecOf<T>, declared: SpecOf<T>): SpecOf<T>;
+  /** A request that changes only these fields does not become the `LastWriter`, so the object can still be rolled back. */
+  readonly scalingFields?: readonly string[];
   /** `objectsWithKey` finds the object by this text. */
   indexKey?(object: ObjectOf<T>): string;
   /** `sizeWithKey` sums this. */

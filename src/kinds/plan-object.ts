@@ -1,7 +1,7 @@
 /** Applies a request to an object of any kind. Pure. */
 import { create, isMessage, type Message } from "@bufbuild/protobuf";
 import { hasSameContent } from "#base/same-content.ts";
-import { type Change, MetadataSchema, type ValueSources } from "#gen/api/blixard/v1/object_pb.ts";
+import { type Change, LastWriterSchema, MetadataSchema, type ValueSources } from "#gen/api/blixard/v1/object_pb.ts";
 import { type SecretSpec, SecretSpecSchema } from "#gen/api/blixard/v1/secret_pb.ts";
 import { describe, invalid, isObjectId, parseLabels, parseObjectName } from "#model/names.ts";
 import { kindNamed } from "./all-kinds.ts";
@@ -26,6 +26,7 @@ import { resolveReferences, withReferences } from "./secret-references.ts";
 import { buildSpec, changedFields, type FieldValue, isSet, parseSpec, readField } from "./spec.ts";
 import { changedVmFields, MAXIMUM_OWNER_NAME_LENGTH, mergeVmSettings, namesStartSetting, vmOf } from "./vm-settings.ts";
 import { hasNewMarks } from "#model/secret/credential-marks.ts";
+import { writerOf } from "#model/applied.ts";
 import { hasSameAfter } from "#model/after.ts";
 
 export interface ObjectTarget {
@@ -53,6 +54,8 @@ export interface ObjectChanges extends ObjectInput {
   readonly removedLabels?: readonly string[] | undefined;
   /** Nothing stays: `spec` and `labels` are complete, as for a creation. */
   readonly replace?: boolean | undefined;
+  /** See `LastWriter.restoredApplyIds`. */
+  readonly restoredApplyIds?: readonly string[] | undefined;
 }
 
 /** Without `before`, the object is created. Without `after`, it is deleted. If both are the same, nothing changes. */
@@ -123,13 +126,15 @@ export function planUpdate<T extends KindMessage>(
       `Create another ${nounOf(kind.name)} with this setting.`,
     );
   }
-  const isSame =
-    changed.length + changedVmFields(before.spec, spec).length === 0 &&
+  const keepsSettings =
+    changed.every(({ name }) => kind.scalingFields?.includes(name)) &&
+    changedVmFields(before.spec, spec).length === 0 &&
     hasSameContent(metadata.labels, labels) &&
     hasSameContent(metadata.secretReferences, secretReferences) &&
     hasSameAfter(metadata.valueSources, valueSources) &&
     !hasNewMarks(vmOf(before.spec), vmOf(spec)) &&
     appliedFrom === metadata.appliedFrom;
+  const isSame = keepsSettings && changed.length === 0;
   // The same settings can have another result than last time, for example after a failed release.
   const restatesVm = kind.vm !== undefined && (changes.replace === true || namesStartSetting(changes.spec));
   if (isSame && !restatesVm) return { before, after: before };
@@ -141,11 +146,19 @@ export function planUpdate<T extends KindMessage>(
     valueSources,
     generation: metadata.generation + 1,
     updated: change,
+    ...((!keepsSettings || restatesVm) && {
+      lastWriter: create(LastWriterSchema, writerOf(change, changes.restoredApplyIds)),
+    }),
   };
   // The fields of a newer release stay.
   const unknown = before.spec.$unknown === undefined ? {} : { $unknown: before.spec.$unknown };
   const object = { ...before, metadata: next, spec: { ...spec, ...unknown } };
-  const after = complete(view, kind, object, { before, restatesVm, returnsTo: changes.returnsTo });
+  const after = complete(view, kind, object, {
+    before,
+    restatesVm,
+    isApplied: changes.replace,
+    returnsTo: changes.returnsTo,
+  });
   return { before, after: isSame && hasSameContent(before.assigned, after.assigned) ? before : after };
 }
 

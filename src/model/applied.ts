@@ -65,6 +65,33 @@ export function applyIdOf(operationId: string | undefined): string | undefined {
   return operationId?.startsWith("apply+") === true ? operationId.split("+", 2)[1] : undefined;
 }
 
+/** The ID of an apply has this suffix in the requests of its rollback. */
+export const ROLLBACK_SUFFIX = ".back";
+/** More applies than these cannot be undone. */
+const MAXIMUM_RESTORED_APPLIES = 8;
+
+/** The request that has last changed the settings of an object or a VM. */
+export interface LastWriter {
+  readonly operationId: string;
+  readonly caller: string;
+  /** The request belongs to a rollback or an undo, and has brought back the settings of these applies. */
+  readonly restoredApplyIds: readonly string[];
+}
+
+export function writerOf(
+  request: Pick<LastWriter, "operationId" | "caller"> | undefined,
+  restoredApplyIds: readonly string[] = [],
+) {
+  const { operationId = "", caller = "" } = request ?? {};
+  return { operationId, caller, restoredApplyIds: restoredApplyIds.slice(0, MAXIMUM_RESTORED_APPLIES) };
+}
+
+/** Returns the IDs of the applies whose settings the request has written. That of its own apply comes first. */
+export function applyIdsOf(writer: Partial<LastWriter> | undefined): readonly string[] {
+  const own = applyIdOf(writer?.operationId)?.replace(ROLLBACK_SUFFIX, "");
+  return own === undefined ? [] : [own, ...(writer?.restoredApplyIds ?? [])];
+}
+
 /**
  * An export names this variable in place of a value that it must not show, such as `SECRET_SHOP_vm_DB_env_PASSWORD`. Users
  * choose only the parts in upper case and the end, so no choice of names gives the variable of another object, or one

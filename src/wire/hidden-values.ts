@@ -17,6 +17,7 @@ const OTHER_SECRET_FIELDS = new Set<DescField>([
   VmSpecSchema.field.userData,
   FileMountSchema.field.archive,
   MetadataSchema.field.valueSources,
+  MetadataSchema.field.lastWriter,
 ]);
 
 export type Audience = "nobody" | "operators" | "viewers";

@@ -4,6 +4,7 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
+import { findUnusedImages } from "#control/image/unused-versions.ts";
 import { STORE_PREFIX } from "#store/kv/keys.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
 import { wantedSettings } from "#model/vm/vm-intent.ts";
@@ -99,13 +100,89 @@ test("an apply that fails before the cluster has accepted it leaves the name of 
   for (const [why, tables] of Object.entries(failures)) {
     const { exitCode, output } = await scene.apply(image("tiny") + tables);
     assert.notEqual(exitCode, 0, why);
-    assert.match(output, /imports a new version\n~ image tiny\n +its name stands for the earlier version again/, why);
+    assert.equal(output, "", why);
     assert.equal(digestOfTiny(scene), first, why);
   }
   await applied(scene, image("tiny"));
   assert.notEqual(digestOfTiny(scene), first);
   await scene.succeed("undo");
   assert.equal(digestOfTiny(scene), first, "an apply that has changed only an image can be undone too");
+});
+
+test("an undo brings back an image that was pruned, which no plan lists meanwhile", async (t) => {
+  const scene = await createApplyScene(t);
+  const file = (name: string) =>
+    `[[image]]\nname = "${name}"\nkernel = "${name}"\n${groupTable(name, `image = "${name}"`)}`;
+  await scene.write("one", aKernel(5000));
+  await scene.write("two", aKernel(6000));
+  await applied(scene, file("one"));
+  assert.match(await applied(scene, file("two"), "--prune"), /^- image one$/m);
+  assert.equal((await scene.diff(file("two"), "--prune")).exitCode, 0);
+  assert.deepEqual(findUnusedImages(scene.api.cache.snapshot()), []);
+  await scene.succeed("undo");
+  assert.equal((await scene.diff(file("one"))).exitCode, 0);
+});
+
+test("the applies of another stack take no undo away", async (t) => {
+  const scene = await createApplyScene(t);
+  const file = (set: string, vcpus: number) => `set = "${set}"\n${groupTable(set, `vcpus = ${vcpus}`)}`;
+  for (const vcpus of [1, 2]) await applied(scene, file("shop", vcpus));
+  const id = idIn(await scene.succeed("applies"));
+  for (const vcpus of [1, 2, 3, 4, 5]) await applied(scene, file("blog", vcpus));
+  const undoable = () => [...scene.api.cache.snapshot().applies.values()].filter(({ value }) => value.earlierCount > 0);
+  await waitFor("the leader to forget the oldest", () => undoable().length < 7);
+  await scene.succeed("undo", id);
+  assert.equal((await scene.diff(file("shop", 1))).exitCode, 0);
+});
+
+test("an undo spares what somebody else has written, but not what was only scaled, run or restarted", async (t) => {
+  const scene = await createApplyScene(t);
+  const job = (name: string, line: string) => vmTable(name, line, "on_demand = true").replace("vm]", "job]");
+  const file = (line: string) =>
+    ["kept", "back"].map((name) => vmTable(name, line) + groupTable(name, line) + job(name, line)).join("");
+  await applied(scene, file("vcpus = 1"));
+  await applied(scene, file("vcpus = 2"));
+  for (const kind of ["vm", "group", "job"]) await scene.succeed(kind, "update", "kept", "--label", "by=hand");
+  // These requests push the updates out of the last operations.
+  for (let round = 0; round < 9; round++)
+    for (const verb of ["stop", "start"]) for (const name of ["kept", "back"]) await scene.succeed("vm", verb, name);
+  await scene.succeed("group", "update", "back", "--count", "3");
+  for (const name of ["kept", "back"]) await scene.succeed("job", "run", name);
+  const output = await scene.succeed("undo");
+  assert.deepEqual(output.match(/^~ \w+ \w+$/gm)?.toSorted(), ["~ group back", "~ job back", "~ vm back"]);
+  assert.equal(output.match(/ kept stays as it is, because owner has changed it since/g)?.length, 3);
+  assert.equal(scene.api.cache.snapshot().object(groupKind, "default", "back")?.assigned?.count, 3);
+});
+
+test("after an undo, the apply before it can be undone too", async (t) => {
+  const scene = await createApplyScene(t);
+  const file = (vcpus: number) => vmTable("db", `vcpus = ${vcpus}`) + groupTable("web", `vcpus = ${vcpus}`);
+  for (const vcpus of [1, 2]) await applied(scene, file(vcpus));
+  const second = idIn(await scene.succeed("applies"));
+  await applied(scene, file(3));
+  await scene.succeed("undo");
+  await scene.succeed("undo", second);
+  assert.equal((await scene.diff(file(1))).exitCode, 0);
+});
+
+test("a count from the file goes with its key, and one that was set by hand survives an undo", async (t) => {
+  const scene = await createApplyScene(t);
+  const countAfter = async (...lines: readonly string[]) => {
+    await applied(scene, groupTable("web", ...lines));
+    return scene.api.cache.snapshot().object(groupKind, "default", "web")?.assigned?.count;
+  };
+  assert.deepEqual([await countAfter("count = 0"), await countAfter()], [0, 1]);
+  assert.deepEqual([await countAfter("min = 3", "max = 5", "cpu_target = 50"), await countAfter()], [3, 1]);
+  await countAfter("count = 2");
+  await scene.succeed("undo");
+  assert.equal((await scene.diff(groupTable("web"))).exitCode, 0);
+  await countAfter("count = 2");
+  await scene.succeed("group", "update", "web", "--stopped", "yes");
+  assert.equal(await countAfter(), 1);
+  await scene.succeed("group", "scale", "web", "4");
+  assert.deepEqual([await countAfter("stopped = true"), await countAfter(), await countAfter("count = 2")], [0, 4, 2]);
+  await scene.succeed("undo");
+  assert.equal(await countAfter(), 4);
 });
 
 test("after is exported and compared, and a file without a count changes none", async (t) => {

@@ -192,7 +192,7 @@ describe("networks in a file", () => {
     // No node could boot it.
     t.mock.method(scene.api.vms, "create", () => Promise.reject(new BlixardError("VM_FAILED", "no boot")));
     const { output, errors } = await scene.apply(template + members + network());
-    assert.deepEqual([output, errors.includes("no boot")], ["+ network shop\n- network shop\n", true]);
+    assert.deepEqual([output, errors.includes("no boot")], ["+ network shop\n", true]);
   });
 
   test("must not publish a service at the host port of a VM", async (t) => {
@@ -232,7 +232,7 @@ describe("images in a file", () => {
     assert.match(await refused(scene, text), /image two: the image is missing, and has no source/);
   });
 
-  test("whose import fails leave no new project behind, unless another image is in it", async (t) => {
+  test("whose import fails leave no new project behind, and the next apply takes those that were imported", async (t) => {
     const scene = await createApplyScene(t);
     await scene.write("good", aKernel(5000));
     await scene.write("bad", "no kernel");
@@ -240,10 +240,13 @@ describe("images in a file", () => {
     const project = 'default_project = "shop"\n[[project]]\nname = "shop"\n';
     const { output, errors } = await scene.apply(project + image("bad"));
     assert.match(errors, /image bad/);
-    assert.equal(output, "+ project shop\n- project shop\n");
+    assert.equal(output, "");
     assert.doesNotMatch(await scene.succeed("project", "list"), /shop/);
     assert.notEqual((await scene.apply(project + image("good") + image("bad"))).exitCode, 0);
-    assert.match(await scene.succeed("image", "list", "--project", "shop"), /good/);
+    assert.doesNotMatch(await scene.succeed("project", "list"), /shop/);
+    assert.match(await refused(scene, `${project}max_disk = "0B"\n${image("good")}`), /image good: .*quota/);
+    assert.match(await applied(scene, project + image("good")), /^\+ project shop\n\+ image shop\/good\n/);
+    assert.equal((await scene.diff(project + image("good"))).exitCode, 0);
   });
 
   test("follow their source, and must have a source if they are missing", async (t) => {
@@ -255,7 +258,7 @@ describe("images in a file", () => {
     assert.match(await refused(scene, image(`digest = "sha256:${"0".repeat(64)}"`)), /its digest is sha256:/);
     await scene.succeed("diff", "-f", await scene.write("elsewhere/shop.toml", image('kernel = "one"')));
     await scene.write("one", aKernel(5000));
-    assert.match(await applied(scene, image('kernel = "one"')), /~ image tiny\n +its source has new content/);
+    assert.match(await applied(scene, image('kernel = "one"')), /~ image tiny\n +its name stands for the new version/);
     assert.match(await applied(scene, image('kernel = "one"', 'command_line = "quiet"')), /~ image tiny/);
     await scene.succeed(
       "diff",

@@ -193,7 +193,7 @@ export const inputLimits: readonly Table[] = [
       ["an apply's wait for something without a deadline", duration(STALL_LIMIT_MS)],
       [
         "listed applies of a project",
-        figures`${historyLimits.applies}; the last ${historyLimits.undoable} can be undone for ${duration(historyLimits.undoableMs)}`,
+        figures`${historyLimits.applies}; the last ${historyLimits.undoable} of each stack can be undone for ${duration(historyLimits.undoableMs)}`,
       ],
       [
         "a Compose project",

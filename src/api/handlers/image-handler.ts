@@ -27,6 +27,7 @@ import { imageToMessage } from "#wire/image-message.ts";
 import { principalOf } from "../call/call.ts";
 import type { ServerPorts } from "../ports.ts";
 import { pageNameOf, parsePageRequest, selectPage } from "./pages.ts";
+import { allServersHave } from "#model/cluster/rolling-upgrade.ts";
 import { registerImage, selectImages, showImage } from "./register-image.ts";
 import { listReusableFiles, readFileInputs } from "./stored-image-files.ts";
 import { limitData } from "./streamed-requests.ts";
@@ -62,7 +63,9 @@ export function createImageHandler(ports: ServerPorts): ServiceImpl<typeof Image
         0,
       );
       const name = parseImportName(announced);
-      const isEarly = name === FILE_ARCHIVES && mayCreateLater(cache.snapshot(), project, context);
+      const isArchive = name === FILE_ARCHIVES;
+      const isStaged = header.isStaged && allServersHave(cache.snapshot().nodes(), "recordedApplies");
+      const isEarly = (isArchive || isStaged) && mayCreateLater(cache.snapshot(), project, context);
       const roomBytes = isEarly ? undefined : checkImport(cache.snapshot(), { project, name }, sentBytes);
       const origin = {
         source: parseImageSource(header.source, "header.source"),
@@ -70,11 +73,11 @@ export function createImageHandler(ports: ServerPorts): ServiceImpl<typeof Image
       };
       const imported = await images.import({ ...announced, roomBytes }, piecesOf(input), signal);
       const written = await registerImage(imported, clock, () =>
-        isEarly
+        isEarly && isArchive
           ? manifests.createEarly(imported.manifest)
           : manifests.create(
               { ...imported.manifest, ...origin },
-              { allowsNewVersion: true, isForApply: origin.appliedFrom !== "" },
+              { allowsNewVersion: true, isForApply: origin.appliedFrom !== "", isStaged, isEarly },
             ),
       );
       const { answer, created, repeated, revision } = written;
@@ -119,7 +122,7 @@ export function createImageHandler(ports: ServerPorts): ServiceImpl<typeof Image
   };
 }
 
-/** An apply sends its mounted files before it creates their project, which only an admin can do. */
+/** An apply sends its images and mounted files before it creates their project, which only an admin can do. */
 function mayCreateLater(view: StoreView, project: string, { values }: HandlerContext): boolean {
   return view.object(projectKind, project, project) === undefined && hasRole(principalOf(values), "admin");
 }

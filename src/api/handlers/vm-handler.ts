@@ -6,6 +6,7 @@ import { summarizeBackups } from "#control/backup/explain-backups.ts";
 import { type ChangeKind, refuseWhileRestored } from "#control/vm/operation-legality.ts";
 import { findImageVersion } from "#model/image/image-versions.ts";
 import { imageOfVm, supportsPrograms } from "#model/image/image.ts";
+import { parseImageDigest } from "#model/image/image-versions.ts";
 import { callerWithFile, parseOrigin } from "#model/applied.ts";
 import { parseOperationId, parseSnapshotName } from "#model/names.ts";
 import { createTurns, flatMapInTurns } from "#base/turns.ts";
@@ -64,7 +65,8 @@ export function createVmHandler(ports: ServerPorts): ServiceImpl<typeof VmServic
       const spec = withTrueValues(VmSpecSchema, request.spec, "spec");
       checkVariableNames(spec?.environment, "spec.environment");
       const input = { name, spec: vmSpecInputFromMessage(spec), stopped, template, ...requestOf(request, context) };
-      return reply(admission.createVm(input, context.signal));
+      const imageDigest = parseImageDigest(request.imageDigest, "imageDigest");
+      return reply(admission.createVm({ ...input, imageDigest }, context.signal));
     },
     startVm: change("start"),
     stopVm: change("stop"),

@@ -38,7 +38,7 @@ import { checkClaims } from "./check-claims.ts";
 import { type ConsentFields, consentTo } from "./consent.ts";
 import { type Dependencies, planAfter } from "./plan-after.ts";
 import { planData } from "./plan-data.ts";
-import { planImageOrTemplate } from "./plan-images.ts";
+import { planImageOrTemplate, withStagedVersions } from "./plan-images.ts";
 import { inOrderOfUse, planObject } from "./plan-objects.ts";
 import { type Order, planOrder } from "./plan-order.ts";
 import { describeKept, findPruned, planDeletion, transitionOfDeletion } from "./plan-prune.ts";
@@ -101,8 +101,9 @@ export function problemOf(error: BlixardError, declaration: number | undefined):
 }
 
 /** @throws the reason of the signal of `turns` */
-export async function planApply(view: StoreView, input: ApplyInput, timeMs: number, turns: Turns): Promise<Plan> {
+export async function planApply(stored: StoreView, input: ApplyInput, timeMs: number, turns: Turns): Promise<Plan> {
   const { header, declarations } = input;
+  const view = withStagedVersions(stored, declarations, input.project);
   const problems = new Map<string, ApplyProblem>();
   /** Goes on after a refusal, so that the user gets all problems at once. */
   function attempt<T>(index: number | undefined, work: () => readonly T[]): readonly T[] {

@@ -1,14 +1,16 @@
 /**
  * Plans an apply for images and templates. An image can get a new version, but a template cannot change.
  *
- * The caller imports a version before the apply is stored, and the import gives it the name. So the image itself remembers
- * the version that it has replaced, until the apply has that among its earlier settings.
+ * The client stages a new version, and the declaration names it by its digest. A step of the apply then gives it the
+ * name, so a rollback takes the name back like any other change, and a refused apply has changed no name.
  */
-import { BlixardError } from "#base/errors.ts";
+import type { Declaration } from "#gen/api/blixard/v1/apply_pb.ts";
+import { BlixardError, unlessThrown } from "#base/errors.ts";
 import { linksOfVm } from "#kinds/declared/vm-links.ts";
-import type { ObjectName } from "#kinds/kind.ts";
+import { type ObjectName, overrideView } from "#kinds/kind.ts";
+import { forOlderPeers } from "#model/cluster/rolling-upgrade.ts";
 import { type ImageSource, parseImageSource } from "#model/image/image-source.ts";
-import type { ImageManifest } from "#model/image/image.ts";
+import { type ImageManifest, versionKey } from "#model/image/image.ts";
 import { templateFields } from "#model/image/template.ts";
 import { fitToImage, parseNewVmSpec } from "#model/image/vm-from-image.ts";
 import { invalid } from "#model/names.ts";
@@ -18,7 +20,7 @@ import { requestFieldName, vmFields } from "#model/vm/vm-fields.ts";
 import { differingFields } from "#model/vm/vm-update.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
 import { lookUpImage } from "#store/cache/find.ts";
-import { unlessThrown } from "#base/errors.ts";
+import type { VersionChoice } from "#store/repositories/image-repository.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { vmSpecInputFromMessage } from "#wire/vm-spec-codec.ts";
 import { projectKind } from "#kinds/declared/project.ts";
@@ -35,22 +37,41 @@ import {
   type Transition,
 } from "./steps.ts";
 
-type ImportedVersion = ImageManifest & { readonly replacedDigest: string };
+/**
+ * Returns the cluster as it is when the staged versions have their names. There, each of them has the digest of the present
+ * version as `replacedDigest`.
+ */
+export function withStagedVersions(view: StoreView, declarations: readonly Declaration[], project = ""): StoreView {
+  const changes = declarations.flatMap(({ name: own, project: given, importedDigest }) => {
+    if (importedDigest === "") return [];
+    const name = qualifiedName({ project: given || project, name: own });
+    const [present, staged] = [view.images.get(name), view.earlierImages.get(versionKey(name, importedDigest))];
+    return present !== undefined && staged?.value.isUnclaimed === true ? { name, present, staged } : [];
+  });
+  if (changes.length === 0) return view;
+  const [images, earlierImages] = [new Map(view.images), new Map(view.earlierImages)];
+  for (const { name, present, staged } of changes) {
+    const { digest, appliedFrom } = present.value;
+    images.set(name, { ...staged, value: { ...staged.value, appliedFrom, replacedDigest: digest } });
+    earlierImages.delete(versionKey(name, staged.value.digest));
+    earlierImages.set(versionKey(name, digest), present);
+  }
+  return overrideView(view, { images, earlierImages });
+}
 
 /** The size of a missing image is unknown, so only its import checks the quota for disk space. */
 export function planImageOrTemplate(planning: Planning, target: DeclaredObject): Transition {
-  const step = target.kind === "image" ? planImage(planning, target) : planTemplate(planning, target);
-  const growth = new Map(step && planning.pools.ofRecord(target.project, noUsage));
+  const provided = target.kind === "image" ? planImport(planning, target) : planTemplate(planning, target);
+  const growth = new Map(provided && planning.pools.ofRecord(target.project, noUsage));
+  const step = provided ?? planName(planning, target);
   return { ...target, step, held: [], wanted: [], growth, giveWay: () => undefined };
 }
 
-function planImage({ view }: Planning, target: DeclaredObject): Step | undefined {
+function planImport({ view }: Planning, target: DeclaredObject): Step | undefined {
   const wanted = sourceOf(target);
   const image = lookUpImage(view, target)?.value;
   if (image === undefined) return importStepFor("create", target, []);
   if (image.guest !== undefined) throw cannotChange(target, "name", "it is a template");
-  const earlier = target.earlier?.version?.imageDigest;
-  if (earlier !== undefined) return earlier === image.digest ? undefined : stepBack(image, earlier);
   const [field, had] = (wanted && findDifference(wanted, image)) ?? [];
   if (field === undefined) return undefined;
   if (wanted?.disk === "" && wanted.kernel === "") {
@@ -64,22 +85,50 @@ function planImage({ view }: Planning, target: DeclaredObject): Step | undefined
   return importStepFor("update", target, [], { notes: [`${note}, so this imports a new version`] });
 }
 
-/** Returns those of the images that were imported for an apply which has not begun. */
-export function findImported(view: StoreView, objects: readonly ObjectName[]): readonly ImportedVersion[] {
-  return objects
-    .flatMap((object) => (object.kind === "image" ? (view.images.get(qualifiedName(object))?.value ?? []) : []))
-    .filter((image): image is ImportedVersion => image.replacedDigest !== undefined);
+/** The cluster has the content. Returns the step that lets the name stand for it, and that keeps it from being deleted. */
+function planName({ view, pools, appliedFrom }: Planning, target: DeclaredObject): Step | undefined {
+  const image = view.images.get(qualifiedName(target))?.value;
+  if (image === undefined) return undefined;
+  const { digest, replacedDigest, isUnclaimed = false } = image;
+  const earlier = target.earlier?.version?.imageDigest;
+  if (earlier !== undefined && earlier !== digest) return stepBack(image, earlier);
+  if (replacedDigest !== undefined) {
+    // A version that was not staged has the name already. The step only makes it a change of this apply.
+    const from = isUnclaimed ? replacedDigest : forOlderPeers("recordedApplies", digest);
+    return stepToVersion("update", target, { from, to: digest }, ["its name stands for the new version"]);
+  }
+  if (!isUnclaimed) return undefined;
+  // The import could not check the quota of a project that did not exist.
+  const isEarly = view.object(projectKind, target.project, target.project) === undefined;
+  const [full] = pools.ofRecord(target.project, noUsage).find(([pool]) => isEarly && pool.free < 0) ?? [];
+  if (full !== undefined) throw full.refuse(target, 0);
+  return stepToVersion("create", target, { from: digest, to: digest, ...(appliedFrom !== "" && { appliedFrom }) });
 }
 
-/** It has the operation ID of its request afterwards, so the way back sees whether somebody else has changed it since. */
-export function stepToVersion({ project, name, digest: from }: ImageManifest, to: string, notes: string[] = []): Step {
+/** The image has the operation ID of the step afterwards, so a rollback sees whether somebody else has changed it since. */
+function stepToVersion(
+  action: "create" | "update",
+  subject: ObjectName,
+  choice: Pick<VersionChoice, "from" | "to" | "appliedFrom">,
+  notes: string[] = [],
+): Step {
+  const { project, name } = subject;
   const write: StepCall = ({ images }, { stepId = "" }, signal) =>
-    images.chooseVersion({ project, name, from, to, operationId: stepId }, { signal });
-  return stepFor("update", { kind: "image", project, name }, write, { notes });
+    images.chooseVersion({ project, name, ...choice, operationId: stepId }, { signal });
+  return stepFor(action, subject, write, { notes, isImported: true });
 }
 
-export function stepBack(image: ImageManifest, digest: string): Step {
-  return stepToVersion(image, digest, ["its name stands for the earlier version again"]);
+function stepBack({ project, name, digest: from }: ImageManifest, to: string): Step {
+  const notes = ["its name stands for the earlier version again"];
+  return stepToVersion("update", { kind: "image", project, name }, { from, to }, notes);
+}
+
+/** See `ApplyHeader.withdraw`. */
+export function planWithdrawal(view: StoreView, objects: readonly ObjectName[]): readonly Step[] {
+  return objects.flatMap((object) => {
+    const image = object.kind === "image" ? view.images.get(qualifiedName(object))?.value : undefined;
+    return image?.replacedDigest === undefined ? [] : stepBack(image, image.replacedDigest);
+  });
 }
 
 /** @throws BlixardError INVALID_ARGUMENT */

@@ -68,7 +68,8 @@ function inputOf({ project, name, earlier, declaration: { content, credentialMar
   }
   const vm = vmOf(spec);
   if (vm !== undefined) vm.credentialMarks = [...vm.credentialMarks, ...credentialMarks];
-  return { kind, input: { project, name, labels: content.value.labels, spec, returnsTo: earlier?.version } };
+  const returnsTo = earlier?.version && { ...earlier.version, isCountDeclared: earlier.isCountDeclared };
+  return { kind, input: { project, name, labels: content.value.labels, spec, returnsTo } };
 }
 
 /** Each object comes after those that it uses. Otherwise, the order is that of the kinds, then that of the file. */

@@ -11,6 +11,7 @@ import {
 import { hasSameContent } from "#base/same-content.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
+import { hasDeclaredCount, scalesItself } from "#kinds/declared/group/group-spec.ts";
 import { assignedOf, goodOf, needsRelease, targetOf } from "#kinds/declared/group/versions.ts";
 import { type KindView, nameOf, type ObjectName, type ObjectOf } from "#kinds/kind.ts";
 import { serviceKind, serviceOf } from "#kinds/declared/network/service.ts";
@@ -71,9 +72,10 @@ export function startsGuests(before: ObjectOf | undefined, after: ObjectOf): boo
   return isMessage(after, GroupSchema) && (before === undefined || newVersionOf(before, after) !== undefined);
 }
 
-/** A group keeps its count if a file has none, so that is no change. */
+/** A group keeps a count that was set by hand if the file has none, so that is no change. */
 export function withKeptCount(spec: Message, before: ObjectOf | undefined): Message {
   if (!isMessage(spec, GroupSpecSchema) || !isMessage(before, GroupSchema) || spec.count !== undefined) return spec;
+  if (hasDeclaredCount(before) || scalesItself(before.spec) || scalesItself(spec)) return spec;
   const kept: GroupSpec = { ...spec, count: before.spec.count };
   return kept;
 }

@@ -14,7 +14,7 @@ import { requireRightToWeaken } from "../objects/object-admission.ts";
 import { ownersOfVolume } from "../objects/volume-owners.ts";
 import { objectsIn, type StoredObject } from "../stacks/stack-objects.ts";
 import { sortUndeclared, titleInFile } from "./sort-undeclared.ts";
-import { type Planning, type Step, type StepCall, stepFor, type Transition } from "./steps.ts";
+import { type Planning, pruneImageStepFor, type Step, type StepCall, stepFor, type Transition } from "./steps.ts";
 import { heldByObject, heldByVm } from "./claims.ts";
 import { withoutVms } from "./planned-view.ts";
 import { growthBetween } from "./pools.ts";
@@ -40,7 +40,8 @@ interface Search extends Pick<Planning, "view" | "targets" | "principal" | "head
 export function findPruned(search: Search, projects: ReadonlySet<string>) {
   const { view, header, removed, principal } = search;
   const { undeclared, otherProjects } = findUndeclared(search, projects);
-  const { obsolete, prunable } = sortUndeclared(search, undeclared);
+  const unpruned = header.pruneAll ? undeclared : undeclared.filter((object) => !isPrunedImage(view, object));
+  const { obsolete, prunable } = sortUndeclared(search, unpruned);
   const { mayDelete } = consentOf(header);
   const keptVolumes = prunable.filter((object) => hasData(view, object) && !mayDelete(object));
   const kept = new Set(keptVolumes);
@@ -90,6 +91,12 @@ export function describeKept(search: Search, volumes: readonly ObjectName[]): re
       ? `is no longer declared, but stays with its data. --prune --delete-data ${first.name} deletes it`
       : "are no longer declared, but stay with their data. --prune --delete-data NAME deletes one";
   return [`${names} ${fate}.`];
+}
+
+/** An image that was pruned stays until no undo needs it. */
+function isPrunedImage({ images }: StoreView, object: StoredObject): boolean {
+  const isImage = object.kind === "image" || object.kind === "template";
+  return isImage && images.get(qualifiedName(object))?.value.isUnclaimed === true;
 }
 
 /**
@@ -182,8 +189,7 @@ export function planDeletion(planning: Planning, object: StoredObject): readonly
     });
   }
   const kind = kindNamed(object.kind);
-  if (kind === undefined)
-    return [stepFor("delete", object, (writers, _request, signal) => writers.deleteImage(object, signal))];
+  if (kind === undefined) return planImageDeletion(planning, object);
   planning.authorize(kind, "delete", object.project);
   const found = view.object(kind, object.project, object.name);
   // Refuses what is protected. A VM that has the volume now gives it up first.
@@ -193,6 +199,14 @@ export function planDeletion(planning: Planning, object: StoredObject): readonly
   const lostDisks = hasData(view, object) ? [object.name] : [];
   const input = { name: object.name, generation: found?.metadata.generation };
   return [stepFor("delete", object, { verb: "delete", kind, input }, { lostDisks })];
+}
+
+/** The image stays for an undo, unless its project goes, or the user deletes the whole stack with its data. */
+function planImageDeletion({ view, header, isInApply }: Planning, image: StoredObject): readonly Step[] {
+  const project = { kind: projectKind.name, project: image.project, name: image.project };
+  if (header.pruneAll && (!header.keepData || isInApply(project)))
+    return [stepFor("delete", image, (writers, _request, signal) => writers.deleteImage(image, signal))];
+  return isPrunedImage(view, image) ? [] : [pruneImageStepFor(image)];
 }
 
 function followsApply({ view, isInApply }: Planning, user: ObjectName): boolean {

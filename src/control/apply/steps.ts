@@ -34,7 +34,7 @@ export interface DeclaredObject extends ObjectName {
 export interface Writers {
   readonly vms: VmAdmission;
   readonly objects: ObjectAdmission;
-  readonly images: Pick<ImageRepository, "chooseVersion">;
+  readonly images: Pick<ImageRepository, "chooseVersion" | "get">;
   deleteImage(image: ProjectObject, signal: AbortSignal): Promise<unknown>;
 }
 
@@ -45,6 +45,8 @@ export type Effect =
   /** Several of these can be stored in one transaction. */
   | { readonly kind: "object"; readonly request: ObjectRequest }
   | { readonly kind: "call"; readonly call: StepCall }
+  /** The image stays for as long as an undo needs it, unless the step is a handover, which must free its room at once. */
+  | { readonly kind: "prune-image" }
   /** Only the client can import an image or save a template. The objects in `needs` must exist for that. */
   | { readonly kind: "import"; readonly needs: readonly ObjectName[] };
 
@@ -171,7 +173,7 @@ type Action = "create" | "update" | "delete" | "stop" | "release" | "restart" | 
 type Subject = ObjectName & { readonly index?: number };
 type Details = Pick<
   MessageInitShape<typeof PlannedChangeSchema>,
-  "fields" | "before" | "after" | "lostDisks" | "warnings" | "notes"
+  "fields" | "before" | "after" | "lostDisks" | "warnings" | "notes" | "isImported"
 >;
 
 export function changeFor(action: Action, { kind, project, name, index }: Subject, details: Details): PlannedChange {
@@ -199,6 +201,10 @@ export function importStepFor(
   details: Details = {},
 ): Step {
   return { ...UNORDERED, change: changeFor(action, subject, details), effect: { kind: "import", needs } };
+}
+
+export function pruneImageStepFor(subject: Subject): Step {
+  return { ...UNORDERED, change: changeFor("delete", subject, {}), effect: { kind: "prune-image" } };
 }
 
 export function isImport({ effect }: Step): boolean {

@@ -25,7 +25,7 @@ const PATIENCE_MS = 15 * 60_000;
 /** Verdicts also change with the time alone. */
 const INTERVAL_MS = 250;
 const LIMITS = ["min", "max", "cpuTarget", "requestTarget"] as const;
-const NO_APPLY: Authorship = { writerId: "", isOwn: () => false, includes: () => false };
+const NO_APPLY: Authorship = { writerId: "", applyIds: [], isOwn: () => false, includes: () => false };
 
 /**
  * Resolves when no guest of it runs, and its volumes are detached. A cancellation does not interrupt a request, so none

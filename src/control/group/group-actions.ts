@@ -39,7 +39,7 @@ export function planScale(group: Stored, count: number | undefined, { time, call
     throw invalid("count", `the group scales itself from ${spec.min} to ${spec.max} members`, hint);
   }
   const assigned = withCount(
-    { ...assignedOf(group), resumedCount: undefined },
+    { ...assignedOf(group), resumedCount: undefined, isCountDeclared: false },
     count,
     time,
     `${caller} changed the count`,

@@ -1,9 +1,11 @@
-/** Finds the earlier versions of images that nothing uses or can go back to. Pure. */
+/** Finds the earlier versions of images, and the unclaimed images, that nothing uses or can go back to. Pure. */
 import { groupKind } from "#kinds/declared/group/group.ts";
 import { assignedOf } from "#kinds/declared/group/versions.ts";
 import { jobKind, settingsOf } from "#kinds/declared/job/job.ts";
 import { allImagesOfPinned } from "#kinds/vm-settings.ts";
 import { allImagesOfVm, imageCandidates, type NamedVersion, furtherImagesOf, versionKey } from "#model/image/image.ts";
+import { allImageVersions } from "#model/image/image-versions.ts";
+import { qualifiedName } from "#model/project.ts";
 import { heldSettings } from "#model/vm/vm-intent.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
@@ -14,6 +16,21 @@ export function findUnusedVersions(view: StoreView): ReadonlySet<string> {
   const unused = new Set(view.earlierImages.keys());
   if (unused.size > 0) for (const key of neededVersions(view)) unused.delete(key);
   return unused;
+}
+
+/** Returns the qualified names of the images that no apply claims, and of which nothing needs a version. */
+export function findUnusedImages(view: StoreView): readonly string[] {
+  const unclaimed = [...view.images].filter(([, { value }]) => value.isUnclaimed === true).map(([name]) => name);
+  if (unclaimed.length === 0) return [];
+  const needed = new Set(neededVersions(view));
+  const keep = new Set(
+    allImageVersions(view).flatMap((version) => {
+      const name = qualifiedName(version);
+      const isStaged = version.isUnclaimed === true && view.earlierImages.has(versionKey(name, version.digest));
+      return isStaged || needed.has(versionKey(name, version.digest)) ? name : [];
+    }),
+  );
+  return unclaimed.filter((name) => !keep.has(name));
 }
 
 const keyOf = ({ name, digest }: NamedVersion): string => versionKey(name, digest);

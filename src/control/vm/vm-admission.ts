@@ -252,6 +252,7 @@ async function updateVm(options: VmAdmissionOptions, input: UpdateVmInput, signa
       ...planVmUpdate(cache.snapshot(), viewOf(cache.snapshot(), current), wanted),
       valueSources,
       appliedFrom,
+      restoredApplyIds: input.restoredApplyIds,
     };
   };
   const placementOf = (vmId: string) => cache.snapshot().placements.get(vmId);

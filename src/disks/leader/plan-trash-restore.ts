@@ -1,4 +1,5 @@
 /** Decides how an item of the trash comes back. Pure. */
+import { lastWriterOfVm } from "#model/vm/vm-intent.ts";
 import { create } from "@bufbuild/protobuf";
 import { RestoredObjectSchema, type TrashItem } from "#gen/api/blixard/v1/trash_pb.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -111,6 +112,7 @@ function restoreVm(view: StoreView, entry: VmEntry, set: DiskSet, restore: Trash
     pending,
     appliedFrom: hasSameName(item, fresh) ? deleted.appliedFrom : undefined,
     valueSources: deleted.valueSources,
+    lastWriter: lastWriterOfVm(deleted),
     isNodeLossDefault: deleted.isNodeLossDefault,
     generation: deleted.generation + 1,
     origin: deleted.origin,

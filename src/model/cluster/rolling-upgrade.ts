@@ -17,7 +17,7 @@
 export const OLDEST_RELEASE = "0.2.0";
 
 /** This program announces it. A peer that announces none has level 0. */
-export const FEATURE_LEVEL = 9;
+export const FEATURE_LEVEL = 10;
 
 interface UpgradeFeature {
   readonly level: number;
@@ -82,6 +82,12 @@ export const upgradeFeatures = {
     reason:
       "A server of 0.2.0 makes a node register again only while it is dead, so any other verdict would stay for ever. While there is such a server, only a registration ends that verdict.",
   },
+  recordedApplies: {
+    level: 10,
+    since: "0.3.0",
+    reason:
+      "A server of 0.2.0 knows no staged images, and does not record who has last written an object. Beside one, an import takes its name at once, and a rollback infers the writer. A client of 0.2.0 stages nothing, and withdraws its imports by itself.",
+  },
 } as const satisfies Readonly<Record<string, UpgradeFeature>>;
 
 export type FeatureName = keyof typeof upgradeFeatures;
@@ -93,6 +99,14 @@ export interface UpgradePeer {
 
 export function hasFeature({ featureLevel = 0 }: UpgradePeer, name: FeatureName): boolean {
   return featureLevel >= upgradeFeatures[name].level;
+}
+
+/** Agents do not count, because they never write to the store. */
+export function allServersHave(
+  nodes: readonly (UpgradePeer & { readonly server?: unknown; readonly removed?: boolean | undefined })[],
+  name: FeatureName,
+): boolean {
+  return nodes.every((node) => !node.server || node.removed === true || hasFeature(node, name));
 }
 
 /** Versions alone would call the commits between two releases the same. */

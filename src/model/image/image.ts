@@ -50,8 +50,10 @@ export interface ImageManifest {
   readonly source?: ImageSource | undefined;
   /** The set of the `blixard apply` that created it. */
   readonly appliedFrom?: string | undefined;
-  /** It was imported for an apply that has not begun yet. If that fails, the name stands for this version again. */
+  /** It has got the name for an apply that has not begun yet. If that fails, the name stands for this version again. */
   readonly replacedDigest?: string | undefined;
+  /** It was staged for an apply that has not begun yet, or an apply has pruned it. It is deleted when nothing needs it. */
+  readonly isUnclaimed?: boolean | undefined;
   /** See `listedVolumesOf`. */
   readonly volumes?: readonly string[] | undefined;
   /** Templates only. */

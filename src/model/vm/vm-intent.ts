@@ -13,6 +13,7 @@ import {
   type VmRelease,
   type VmSettings,
 } from "./vm.ts";
+import { type LastWriter, writerOf } from "../applied.ts";
 import { effectiveSpecOf, isOwn } from "#disks/rules/vm-volumes.ts";
 
 export interface IntentOperation extends VmOperation {
@@ -34,6 +35,12 @@ export function isEnding({ intent, placement }: Pick<Vm, "intent" | "placement">
 
 export interface UpdatedSettings extends VmSettings, Pick<VmIntent, "appliedFrom" | "valueSources"> {
   readonly pending: VmSettings | undefined;
+  /** See `LastWriter.restoredApplyIds`. */
+  readonly restoredApplyIds?: readonly string[] | undefined;
+}
+
+export function lastWriterOfVm({ lastWriter, operations }: VmIntent): LastWriter {
+  return lastWriter ?? writerOf(operations.at(-1));
 }
 
 /** The settings with which the VM starts next, as its user has given them. */
@@ -120,7 +127,11 @@ export function requireUnprotected({ name, spec }: VmIntent): void {
  * The VM with other settings. Its node gets them with the next operation, so the generation stays the same: a new one
  * would start a VM again whose guest has shut down.
  */
-export function changeSettings(current: VmIntent, settings: UpdatedSettings, operation: VmOperation): VmIntent {
+export function changeSettings(
+  current: VmIntent,
+  { restoredApplyIds, ...settings }: UpdatedSettings,
+  operation: VmOperation,
+): VmIntent {
   // Many updates in a row must not displace the operation that decided the state.
   const [newest, ...earlier] = current.operations;
   const operations = newest?.kind === "update" ? earlier : current.operations;
@@ -135,6 +146,7 @@ export function changeSettings(current: VmIntent, settings: UpdatedSettings, ope
     ...(canExpire(settings) && !canExpire(current) && { lifetimeSetTimeMs: Math.round(operation.timeMs) }),
     ...(current.release?.state === "waiting" && { release: withRoomOf(current.release, settings) }),
     updateCount,
+    lastWriter: writerOf(operation, restoredApplyIds),
     operations: addOperation(operations, operation),
   };
 }

@@ -3,7 +3,7 @@
  * node (`VmAssignment`), and the observed state (`VmStatus`). Plain values. The messages are in proto/ and are converted
  * by the store and the API.
  */
-import type { ValueSources } from "../applied.ts";
+import type { LastWriter, ValueSources } from "../applied.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import type { VmLiveness } from "../liveness/liveness.ts";
 import type { TrashExpiry, DiskSet } from "#disks/rules/disk-set.ts";
@@ -188,6 +188,8 @@ export interface VmIntent extends VmSettings {
   /** The set of the `blixard apply` that created it. */
   readonly appliedFrom?: string | undefined;
   readonly valueSources?: ValueSources | undefined;
+  /** Absent: it has had no update since its creation. See `lastWriterOfVm`. */
+  readonly lastWriter?: LastWriter | undefined;
   /**
    * The job that has created it from a backup, until its disks are complete. Meanwhile, users can only delete it. A VM
    * that tests a backup keeps this. The leader deletes every VM whose job has ended.

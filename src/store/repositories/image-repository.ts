@@ -61,12 +61,20 @@ export interface WriteOptions extends CallOptions {
   readonly allowsNewVersion?: boolean;
   /** A new version remembers the one that it replaces: see `ImageManifest.replacedDigest`. Default false. */
   readonly isForApply?: boolean;
+  /** A new version does not get the name, and a new image is unclaimed: see `ImageManifest.isUnclaimed`. Default false. */
+  readonly isStaged?: boolean;
+  /** The project does not exist yet, so it has no quota. Default false. */
+  readonly isEarly?: boolean;
 }
 
 export interface VersionChoice extends Pick<ImageRequest, "project" | "name" | "operationId"> {
   /** Nothing changes unless the name stands for the version with this digest. */
   readonly from: string;
   readonly to: string;
+  /** Default: it stays. */
+  readonly appliedFrom?: string | undefined;
+  /** Default false. */
+  readonly isUnclaimed?: boolean;
 }
 
 export interface ImageRepository {
@@ -123,16 +131,16 @@ export function createImageRepository(store: KeyValueStore, withinQuota = withou
       const earlier = isNew && existing ? await readEarlier(store, qualifiedName(image), options) : [];
       if (isNew && existing) requireReplaceable(existing.value, image, earlier, options?.allowsNewVersion === true);
       const sharedKey = imageKey(qualifiedName({ project: SHARED, name }));
-      const mayShadow = existing === undefined && options?.isForApply === true;
+      const mayShadow = existing === undefined && (options?.isForApply === true || options?.isStaged === true);
       const shared = mayShadow ? await readRecord(store, sharedKey, imageCodec, options) : undefined;
       const { stored, success, usage } =
         existing === undefined
-          ? planFirstVersion(settled(image), shared?.value)
+          ? planFirstVersion(settled(image), shared?.value, options)
           : planImageWrite(settled(image), existing.value, earlier, options);
       // If the shared image were deleted in between, its content could be removed.
       const read = [unchanged(key, existing), ...(shared === undefined ? [] : [unchanged(sharedKey, shared)])];
       const transaction = once(stored, { compare: [...read, ...compare], success });
-      return withinQuota(
+      return (options?.isEarly === true ? withoutQuotas(store) : withinQuota)(
         { project, title: `${kindOf(image)} ${name}`, usage, addsRecords: true },
         transaction,
         options,
@@ -234,8 +242,12 @@ async function readEarlier(store: KeyValueStore, name: string, options?: CallOpt
 
 const kindOf = ({ guest }: ImageManifest): string => (guest === undefined ? "image" : "template");
 
-/** Only the version that has the name waits for an apply, and no copy of it. */
-function settled({ replacedDigest: _replacedDigest, ...image }: ImageManifest): ImageManifest {
+/** Only the imported record waits for an apply, and no copy of it. */
+function settled({
+  replacedDigest: _replacedDigest,
+  isUnclaimed: _isUnclaimed,
+  ...image
+}: ImageManifest): ImageManifest {
   return image;
 }
 
@@ -249,41 +261,60 @@ function planImageWrite(
   image: ImageManifest,
   existing: ImageManifest,
   earlier: readonly ImageManifest[],
-  { isForApply = false }: WriteOptions = {},
+  { isForApply = false, isStaged = false }: WriteOptions = {},
 ): ImageWrite {
   const name = qualifiedName(image);
   const undeleted = deleteKey(imageDeletionKey(name, image.digest));
   if (existing.digest === image.digest) {
     // An apply compares the source, and would import it again for ever.
-    const stored = image.source === undefined ? existing : { ...existing, source: image.source };
-    const changed = hasSameContent(stored.source, existing.source)
-      ? []
-      : [putRecord(imageKey(name), imageCodec, stored)];
+    const source = image.source ?? existing.source;
+    const stored = {
+      ...existing,
+      ...(source && { source }),
+      ...(existing.isUnclaimed && !isStaged && { isUnclaimed: undefined }),
+    };
+    const changed = hasSameContent(stored, existing) ? [] : [putRecord(imageKey(name), imageCodec, stored)];
     return { stored, success: [...changed, undeleted], usage: noUsage };
+  }
+  const diskBytes = usageOfImage(image, existing, ...earlier).diskBytes - usageOfImage(existing, ...earlier).diskBytes;
+  const usage = { ...noUsage, diskBytes };
+  if (isStaged) {
+    const staged = { ...image, isUnclaimed: true };
+    return {
+      stored: staged,
+      success: [putRecord(imageVersionKey(name, image.digest), imageCodec, staged), undeleted],
+      usage,
+    };
   }
   // The command of an earlier apply may have been killed after its import. Nothing has tried that version.
   const replacedDigest = existing.replacedDigest ?? existing.digest;
   // Only the apply that has created an image may prune it.
   const stored = { ...image, appliedFrom: existing.appliedFrom, ...(isForApply && { replacedDigest }) };
   const success = [...replaceVersion(existing, stored), undeleted];
-  const diskBytes = usageOfImage(image, existing, ...earlier).diskBytes - usageOfImage(existing, ...earlier).diskBytes;
-  return { stored, success, usage: { ...noUsage, diskBytes } };
+  return { stored, success, usage };
 }
 
 /**
- * The project's first image with a name hides a shared one. The shared content becomes its earlier version, so that the
+ * The project's first image with a name hides a shared one. The shared content becomes a version of it, so that the
  * apply can go back to it. Deleting the new image could not do that, because VMs use it until they have gone back.
  */
-function planFirstVersion(image: ImageManifest, shared: ImageManifest | undefined): ImageWrite {
+function planFirstVersion(
+  image: ImageManifest,
+  shared: ImageManifest | undefined,
+  { isStaged = false }: WriteOptions = {},
+): ImageWrite {
   const name = qualifiedName(image);
   const holder = create(ObjectReferenceSchema, { kind: kindOf(image), project: image.project, name: image.name });
   const uses = projectUseKeys(image).map((use) => putRecord(use, holderCodec, holder));
   const isHidden = shared !== undefined && shared.guest === undefined && shared.digest !== image.digest;
-  const earlier = isHidden ? [{ ...shared, project: image.project }] : [];
-  const stored = isHidden ? { ...image, replacedDigest: shared.digest } : image;
+  const earlier = isHidden ? [{ ...shared, project: image.project, appliedFrom: image.appliedFrom }] : [];
+  const stored = { ...image, ...(isStaged ? { isUnclaimed: true } : isHidden && { replacedDigest: shared.digest }) };
+  const [named = stored, ...others] = isStaged
+    ? [...earlier.map((version) => ({ ...version, isUnclaimed: true })), stored]
+    : [stored, ...earlier];
   const success = [
-    putRecord(imageKey(name), imageCodec, stored),
-    ...earlier.map((version) => putRecord(imageVersionKey(name, version.digest), imageCodec, version)),
+    putRecord(imageKey(name), imageCodec, named),
+    ...others.map((version) => putRecord(imageVersionKey(name, version.digest), imageCodec, version)),
     ...uses,
     ...[image, ...earlier].map(({ digest }) => deleteKey(imageDeletionKey(name, digest))),
   ];
@@ -306,7 +337,8 @@ async function tryChoice(store: KeyValueStore, choice: VersionChoice, options?: 
   const key = to === from ? imageKey(name) : imageVersionKey(name, to);
   const chosen = await readRecord(store, key, imageCodec, options);
   if (chosen === undefined) throw versionIsGone(choice.name);
-  const next = { ...settled(chosen.value), appliedFrom: present.value.appliedFrom, operationId };
+  const { appliedFrom = present.value.appliedFrom, isUnclaimed } = choice;
+  const next = { ...settled(chosen.value), appliedFrom, operationId, ...(isUnclaimed && { isUnclaimed }) };
   const compare = [unchanged(imageKey(name), present), unchanged(key, chosen)];
   const { succeeded } = await store.transact({ compare, success: replaceVersion(present.value, next) }, options);
   return succeeded ? { value: undefined } : undefined;
@@ -347,19 +379,30 @@ function deleteImage(store: KeyValueStore, request: ImageRequest, options?: Call
     const usedBy = await readUsers(store, name, { ...options, limit: USERS_IN_MESSAGE + 1 });
     if (usedBy.length > 0)
       throw imageInUse(request.name, await Promise.all(usedBy.map((id) => titleOfUser(store, name, id, options))));
-    const earlier = await readEarlier(store, name, options);
-    const transaction = once(read.value, {
-      compare: [unchanged(key, read), { kind: "prefixEmpty", prefix: imageUserPrefix(name) }],
-      success: [
-        deleteKey(key),
-        ...projectUseKeys(read.value).map(deleteKey),
-        putRecord(imageDeletionKey(name, read.value.digest), imageDeletionCodec, { timeMs }),
-        ...earlier.flatMap((version) => deleteVersion(version, timeMs)),
-        ...(await expiredDeletions(store, timeMs, options)).map(deleteKey),
-      ],
-    });
-    return store.transact(transaction, options);
+    return store.transact(once(read.value, await planImageDeletion(store, read, timeMs, options)), options);
   });
+}
+
+/** Plans the transaction that deletes an image with all its versions. It fails if the image has a user. @throws BlixardError STORE_* */
+export async function planImageDeletion(
+  store: KeyValueStore,
+  image: Versioned<ImageManifest>,
+  timeMs: number,
+  options?: CallOptions,
+) {
+  const name = qualifiedName(image.value);
+  const earlier = await readEarlier(store, name, options);
+  const compare: Compare[] = [unchanged(imageKey(name), image), { kind: "prefixEmpty", prefix: imageUserPrefix(name) }];
+  return {
+    compare,
+    success: [
+      deleteKey(imageKey(name)),
+      ...projectUseKeys(image.value).map(deleteKey),
+      putRecord(imageDeletionKey(name, image.value.digest), imageDeletionCodec, { timeMs }),
+      ...earlier.flatMap((version) => deleteVersion(version, timeMs)),
+      ...(await expiredDeletions(store, timeMs, options)).map(deleteKey),
+    ],
+  };
 }
 
 async function readUsers(store: KeyValueStore, name: string, options?: CallOptions & { readonly limit?: number }) {

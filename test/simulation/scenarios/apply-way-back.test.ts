@@ -102,8 +102,8 @@ scenario(
   },
 );
 
-scenario("a pruned image stays through a repeated apply, and without it nothing is undone", ONE, async (scene) => {
-  const { apply, begin, applies } = filesIn(scene);
+scenario("a pruned image stays through a repeated apply, so that an undo can use it", ONE, async (scene) => {
+  const { apply, begin, ended, applies } = filesIn(scene);
   const { appliedFrom } = await filesIn(scene).call("diff", group("web"));
   for (const name of ["old", "new"]) {
     const [request] = importRequests(name, "default");
@@ -115,13 +115,12 @@ scenario("a pruned image stays through a repeated apply, and without it nothing 
   await apply(file("old"), { prune: false });
   await apply(file("new"));
   assert.equal(await begin(file("new")), undefined);
-  assert.ok(scene.cluster.view().images.has("old"));
   await scene.pass(6 * MINUTE_MS);
-  assert.ok(!scene.cluster.view().images.has("old"));
-  await assert.rejects(applies.undoApply({}), { code: "APPLY_NOT_UNDOABLE", message: /group web cannot go back/ });
+  const { result, done } = await ended((await applies.undoApply({})).apply);
+  assert.deepEqual([result, done], ["succeeded", ["update secret key", "create image old", "update group web"]]);
 });
 
-/** Imports a version as the command does before its apply. Returns its digest. */
+/** Imports a version as the command of 0.2.0 does before its apply. Returns its digest. */
 async function importForApply(scene: Scene, version: number, appliedFrom = "set shop"): Promise<string> {
   const [request] = importRequests("small", "default", version);
   Object.assign(request?.message?.value ?? {}, { appliedFrom });
@@ -139,7 +138,10 @@ scenario("after a failed apply, a new VM gets the version of the image that has 
   await importForApply(scene, 4);
   await scene.pass(2 * MINUTE_MS);
   const { result, done } = await ended(await begin(table("image", "small") + group("web", CRASHES)));
-  assert.deepEqual([result, done], ["went back", ["create group web", "update image small", "delete group web"]]);
+  assert.deepEqual(
+    [result, done],
+    ["went back", ["update image small", "create group web", "update image small", "delete group web"]],
+  );
   const { id } = await scene.createVm("later", { image: "small" });
   assert.equal(scene.cluster.view().vm(id)?.intent.imageDigest, good);
   await scene.pass(2 * MINUTE_MS);

@@ -1,15 +1,16 @@
 /**
  * `blixard apply`, `prune` and `diff`. The cluster carries an apply out. The command does only what needs the user's machine:
  *
- *   send the files ─► check and import missing images and templates, send them again ─► watch
+ *   send the files ─► watch
+ *      └─ images are missing ─► stage them ─► send the files with their digests ─► watch
+ *
+ * A staged version has no effect until the apply gives it its name. So the command has nothing to undo when it fails.
  */
 import {
   type ApplyHeader,
-  type ApplyPlan,
   type ApplyResponse,
   ApplyService,
   DiffResponseSchema,
-  type PlannedChange,
 } from "#gen/api/blixard/v1/apply_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
@@ -19,9 +20,16 @@ import { printable } from "../../output/text.ts";
 import { sendDeclaredMounts } from "../../vm/send-mounts.ts";
 import { waitForAnswer, waitOptions } from "../../wait.ts";
 import { consentOf, consentOptions, deletionOptions } from "./consent-options.ts";
-import { followApply, printChanges } from "./follow-apply.ts";
+import { followApply, type Following } from "./follow-apply.ts";
 import { memoryLines } from "./memory-sum.ts";
-import { changeLines, neededOptionLines, pendingLines, summaryLine, warningLines } from "./plan-view.ts";
+import {
+  changeLines,
+  isMissingImage,
+  neededOptionLines,
+  pendingLines,
+  summaryLine,
+  warningLines,
+} from "./plan-view.ts";
 import { fileOptions, type FileRequest, messagesOf, readRequest, throwProblems } from "./send-files.ts";
 
 const AGAIN = "Run the same command again: it does only what is left.";
@@ -32,7 +40,7 @@ const ACCEPTS_ALL = { replaceRootDisk: true, deleteDisks: true, swapVolumes: tru
 export const apply = defineCommand({
   summary: "Makes the cluster match a file.",
   description:
-    "Everything is validated first, and missing or changed images are imported. Then the cluster carries the apply out, also if the command ends: it starts each part in its order, takes all parts back if one fails, and prunes last. Most changes of a single VM are pending until its next start. With --wait, the command ends when the apply has, and fails with its reason.",
+    "Everything is validated first, and missing or changed images are imported. Then the cluster carries the apply out, also if the command ends: it starts each VM, group and job in its order, rolls all back if one fails, and prunes last. Most changes of a single VM are pending until its next start. With --wait, the command ends when the apply has, and fails with its reason.",
   options: {
     ...waitOptions,
     restart: flag(
@@ -40,7 +48,7 @@ export const apply = defineCommand({
     ),
     replaceRootDisk: flag("Accept that the content of persistent root disks is lost, where VMs need new ones."),
     ...consentOptions,
-    keepFailed: flag("If a part fails, leave the others as they are, so that you can look for the cause."),
+    keepFailed: flag("If something fails, skip the rollback, so that you can look for the cause."),
     ...fileOptions,
   },
   examples: {
@@ -48,34 +56,46 @@ export const apply = defineCommand({
     "Roll out a new image": "blixard apply -f shop.toml --restart --replace-root-disk",
     "Apply a folder, and delete what was removed from it": "blixard apply -f shop/ --prune",
   },
-  run: async (context, _arguments, options) => {
-    const { replaceRootDisk, keepFailed } = options;
-    const given = await readRequest(context, options);
-    const restart = options.restart || given.impliesRestart === true;
-    const header = { ...given.header, ...consentOf(options), replaceRootDisk, restart, keepFailed };
-    const request = await readSources(context, given, "apply");
-    await sendDeclaredMounts(context, request.tables);
-    const first = await send(context, request, { ...header, onlyIfComplete: true });
-    await context.printer.note(...memoryLines(request.tables, first.plan.changes));
-    const missing = first.apply === undefined ? first.plan.changes.filter(isMissingImage) : [];
-    if (missing.length === 0) return followApply(context, first, options);
-    await checkSources(context, request, first.plan);
-    const provided = await provideImages(context, request, header, missing);
-    const response = await send(context, request, header).catch(async (error: unknown) => {
-      // After other errors, the cluster may have accepted the apply.
-      if (fromRpcError(error).fault === "user") await withdraw(context, request, header);
-      throw error;
-    });
-    if (response.apply === undefined && response.plan.changes.some(isMissingImage))
-      throw new BlixardError("IMAGE_NOT_FOUND", "an image was deleted or replaced during the apply", { hint: AGAIN });
-    await followApply(
-      context,
-      { ...response, plan: { ...response.plan, unchanged: first.plan.unchanged } },
-      options,
-      provided,
-    );
-  },
+  run: async (context, _arguments, options) => applyFiles(context, await readRequest(context, options), options),
 });
+
+export type ApplyOptions = Following &
+  Parameters<typeof consentOf>[0] &
+  Partial<Pick<ApplyHeader, "replaceRootDisk" | "keepFailed">>;
+
+/** @throws BlixardError with the problems of the files, or with the reason why the apply has failed */
+export async function applyFiles(context: CommandContext, given: FileRequest, options: ApplyOptions): Promise<void> {
+  const { replaceRootDisk = false, keepFailed = false } = options;
+  const restart = options.restart === true || given.impliesRestart === true;
+  const header = {
+    ...given.header,
+    ...consentOf(options),
+    replaceRootDisk,
+    restart,
+    keepFailed,
+    stagesImages: true,
+  };
+  const request = await readSources(context, given, "apply");
+  await sendDeclaredMounts(context, request.tables);
+  const first = await send(context, request, header);
+  await context.printer.note(...memoryLines(request.tables, first.plan.changes));
+  if (!lacksImages(first)) return followApply(context, first, options);
+  const { provideMissing } = await import("./provide-images.ts");
+  const { tables, done } = await provideMissing(context, request, first.plan);
+  const response = await send(context, { ...request, tables }, header);
+  if (lacksImages(response))
+    throw new BlixardError("IMAGE_NOT_FOUND", "an image was deleted or replaced during the apply", { hint: AGAIN });
+  await followApply(
+    context,
+    { ...response, plan: { ...response.plan, unchanged: first.plan.unchanged } },
+    options,
+    done,
+  );
+}
+
+function lacksImages({ apply: begun, plan }: ApplyResponse): boolean {
+  return begun === undefined && plan?.changes.some(isMissingImage) === true;
+}
 
 export const prune = defineCommand({
   summary: "Deletes everything that a file has created.",
@@ -107,39 +127,6 @@ async function send(context: CommandContext, request: FileRequest, header: Apply
   return { ...response, plan } satisfies ApplyResponse;
 }
 
-/** Prints each change when it is made, so that the user knows what was done before a failure. Returns them. */
-async function provideImages(
-  context: CommandContext,
-  request: FileRequest,
-  header: ApplyHeader,
-  missing: readonly PlannedChange[],
-) {
-  const { provide, takeBack } = await import("./provide-images.ts");
-  // This writes what they need, such as their project.
-  const { plan, apply: begun } = await send(context, request, header);
-  // Somebody else has provided them meanwhile.
-  if (begun !== undefined) return [];
-  const done = plan.changes.filter((change) => change.done);
-  await printChanges(context, done);
-  for (const change of missing) {
-    await provide(context, request, change, plan.appliedFrom).catch(async (error: unknown) => {
-      await withdraw(context, request, header);
-      await printChanges(context, await takeBack(context, done));
-      throw error;
-    });
-    done.push({ ...change, done: true });
-    await printChanges(context, [change]);
-  }
-  return done;
-}
-
-/** The names of the imported images go back. A failure of this must not hide the reason for it. */
-async function withdraw(context: CommandContext, request: FileRequest, header: ApplyHeader): Promise<void> {
-  const sent = context.node.client(ApplyService).apply(messagesOf(request, { ...header, withdraw: true }));
-  const response = await sent.catch(() => undefined);
-  await printChanges(context, response?.plan?.changes.filter(({ done }) => done) ?? []);
-}
-
 /** Returns the request with all that only its sources can say. */
 async function readSources(context: CommandContext, given: FileRequest, verb: "apply" | "diff"): Promise<FileRequest> {
   if (given.tables.some(({ declaration }) => declaration.content.case === "image"))
@@ -151,17 +138,6 @@ async function readSources(context: CommandContext, given: FileRequest, verb: "a
   if (request.tables.some(({ format, values }) => format.kind === "volume" && values["source"] !== undefined))
     await (await import("./move-data-in.ts")).moveDataIn(context, request, verb);
   return request;
-}
-
-async function checkSources(context: CommandContext, request: FileRequest, { changes }: ApplyPlan): Promise<void> {
-  for (const change of changes.filter(isMissingImage)) {
-    const { checkSource } = await import("./provide-images.ts");
-    await checkSource(context, request, change);
-  }
-}
-
-function isMissingImage({ action, kind }: PlannedChange): boolean {
-  return action !== "delete" && (kind === "image" || kind === "template");
 }
 
 function explainLoss(error: unknown): never {
@@ -192,7 +168,8 @@ export const diff = defineCommand({
     const { plan } = response;
     if (plan === undefined) throw new BlixardError("INTERNAL", "the node's response has no plan");
     throwProblems(request, plan, "Fix the problems above.");
-    await checkSources(context, request, plan);
+    if (plan.changes.some(isMissingImage))
+      await (await import("./provide-images.ts")).checkSources(context, request, plan);
     await printer.message(DiffResponseSchema, response, () => [
       ...plan.changes.flatMap((change) => changeLines(change, printer.style)),
       summaryLine(plan.changes, plan.unchanged, "planned"),

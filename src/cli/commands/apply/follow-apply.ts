@@ -21,7 +21,7 @@ import { printable } from "../../output/text.ts";
 import { startLimit, type TimeLimit, VM_TIMEOUT_MS, waitFor } from "../../wait.ts";
 import { changeLines, onePerObject, pendingLines, summaryLine, warningLines } from "./plan-view.ts";
 
-interface Following {
+export interface Following {
   readonly wait?: boolean;
   readonly restart?: boolean;
   readonly timeout: number | undefined;

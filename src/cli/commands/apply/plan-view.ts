@@ -36,6 +36,11 @@ export function subjectOf({ kind, project, name }: Pick<PlannedChange, "kind" | 
   return `${kind} ${kind === "project" ? name : qualifiedName({ project, name })}`;
 }
 
+/** Only the command can import such an image, or save such a template. */
+export function isMissingImage({ action, kind, isImported }: PlannedChange): boolean {
+  return action !== "delete" && (kind === "image" || kind === "template") && !isImported;
+}
+
 export function changeLines(change: PlannedChange, style: Style): readonly string[] {
   const [mark, colour] = marks[change.action] ?? ["~", "yellow"];
   const lost = change.lostDisks.length === 0 ? "" : ` (loses the data on: ${change.lostDisks.join(", ")})`;

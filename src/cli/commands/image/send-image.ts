@@ -31,6 +31,8 @@ export interface ImageToImport {
   /** The expected digest of the source. Other content is refused before it is sent. */
   readonly digest?: string;
   readonly appliedFrom?: string;
+  /** See `ImportImageHeader.isStaged`. */
+  readonly isStaged?: boolean;
 }
 
 /** @throws BlixardError IMAGE_INVALID, DOWNLOAD_FAILED, DOWNLOAD_REFUSED, FILE_UNUSABLE; errors of the node */
@@ -42,7 +44,11 @@ export async function sendImage(context: CommandContext, request: ImageToImport)
   using progress = createProgress(io, name);
   const { isTerminal } = io.stderr;
   // A long download would be in vain if the node did not respond.
-  if (needsDownload(given)) await images.listImages({ pageSize: 1 });
+  if (needsDownload(given))
+    await images.listImages({ pageSize: 1 }).catch((error: unknown) => {
+      // The apply may have yet to create the project.
+      if (request.isStaged !== true || fromRpcError(error).code !== "OBJECT_NOT_FOUND") throw error;
+    });
   const startTimeMs = io.now();
   const onProgress = createByteProgress(progress, "downloading", isTerminal);
   const options = { io, signal, onProgress, ...registry };
@@ -81,6 +87,7 @@ export async function sendImage(context: CommandContext, request: ImageToImport)
     operationId: request.operationId,
     source,
     appliedFrom: request.appliedFrom ?? "",
+    isStaged: request.isStaged ?? false,
   };
   const send = (call: CallOptions) => images.importImage(readPieces(), call);
 

@@ -104,12 +104,14 @@ function isGiven(value: unknown): boolean {
   return Array.isArray(value) ? value.length > 0 : value !== undefined && value !== false;
 }
 
-interface SourceVm {
+export interface SourceVm {
   /** The name of the template. */
   readonly name: string;
   /** Undefined: a new one. Repeating it finds the same VM, and the template that was made from it. */
   readonly operationId: string | undefined;
   readonly draft: VmDraft;
+  /** Default: the version that the name of the image stands for. */
+  readonly imageDigest?: string | undefined;
   /** Shell command that succeeds when the guest should be saved. */
   readonly after: string | undefined;
   readonly timeoutMs: number | undefined;
@@ -121,7 +123,7 @@ const DELETION_TIMEOUT_MS = 30_000;
 /** Deletes the VM, whatever happens. */
 export async function withSourceVm<T>(
   context: CommandContext,
-  { name, operationId: givenId, draft, after, timeoutMs = DEFAULT_TIMEOUT_MS }: SourceVm,
+  { name, operationId: givenId, draft, imageDigest = "", after, timeoutMs = DEFAULT_TIMEOUT_MS }: SourceVm,
   save: (vm: string, operationId: string) => Promise<T>,
 ): Promise<T> {
   const { node, signal } = context;
@@ -135,6 +137,7 @@ export async function withSourceVm<T>(
   const request = create(CreateVmRequestSchema, {
     name: `template-${name.replace(/[^a-z0-9-]/g, "-").slice(0, 40)}-${hash("sha256", operationId).slice(0, 6)}`,
     operationId: `${operationId.slice(-120)}:source`,
+    imageDigest,
     spec: vmSpecToMessage(mergeVmDrafts({ ...settings, ...fixed }, {})),
   });
   let vm: Vm | undefined;

@@ -23,6 +23,7 @@ import { createTurns } from "#base/turns.ts";
 import { hasEnded, isRunning } from "#kinds/apply-state.ts";
 import { titleOfObject } from "#kinds/object-errors.ts";
 import { describePrincipal, hasRole, type Principal } from "#model/access/principal.ts";
+import { allServersHave, forOlderPeers } from "#model/cluster/rolling-upgrade.ts";
 import { listFirst, parseOperationId } from "#model/names.ts";
 import { nameInStackId } from "#model/stack.ts";
 import { noUsage } from "#model/quota.ts";
@@ -39,7 +40,7 @@ import type { Telemetry } from "#telemetry/port.ts";
 import { changeOf } from "../../objects/object-admission.ts";
 import { checkStackRequest } from "../../stacks/check-request.ts";
 import { type ApplyInput, type Plan, planApply, problemOf } from "../plan-apply.ts";
-import { findImported, stepBack } from "../plan-images.ts";
+import { planWithdrawal, withStagedVersions } from "../plan-images.ts";
 import { reserveAddresses } from "../reserve-addresses.ts";
 import { type Caller, isImport, type Step, type Writers } from "../steps.ts";
 import { byObject, planRollback, headerOfRollback } from "./earlier.ts";
@@ -56,7 +57,7 @@ import {
 } from "./plan-admission.ts";
 import { stackOfRecord } from "./plan-history.ts";
 import { planNext } from "./plan-next.ts";
-import { findLost, isImage, isProvided, planRecord } from "./plan-record.ts";
+import { findLost, isProvided, planRecord } from "./plan-record.ts";
 import { withNotes } from "./plan-report.ts";
 import { covers, listStandingFailures } from "./standing-failures.ts";
 import { requireStackFeature, storeStacks } from "./store-stacks.ts";
@@ -109,7 +110,7 @@ export function createApplyRequests(options: ApplyRequestOptions) {
     };
     const facts = { ...judged, judge: judge(judged), plan, steps: plan.steps, restartsVms: record.header.restart };
     return (
-      plan.steps.length + plan.prunedVmIds.length + findImported(view(), plan.targets).length > 0 ||
+      plan.steps.length + plan.prunedVmIds.length > 0 ||
       planNext({ ...facts, isRollback: false, stalledMs: 0 }).kind !== "converged"
     );
   }
@@ -130,16 +131,20 @@ export function createApplyRequests(options: ApplyRequestOptions) {
     const plan = await diff(input, signal);
     const unstored = { plan, record: undefined, changes: [] };
     if (header.withdraw) {
-      const steps = findImported(view(), plan.targets).map((image) => stepBack(image, image.replacedDigest));
+      const steps = forOlderPeers("recordedApplies", planWithdrawal(view(), plan.targets));
       return { ...unstored, plan: await writeNow(input, { ...plan, steps, problems: [] }, steps, writers, signal) };
     }
     if (plan.problems.length > 0) return unstored;
-    // Only the caller can provide images, so no record waits for them. It gets what it needs for that, such as its project.
+    const stagesImages = header.stagesImages && allServersHave(view().nodes(), "recordedApplies");
+    // Only the caller can provide images, so no record waits for them. It gets what it needs for that, such as a network.
     if (plan.steps.some(isImport))
       return given.header.onlyIfComplete
         ? unstored
-        : { ...unstored, plan: await writeNow(input, plan, findPreparations(plan.steps), writers, signal) };
-    const items = plan.targets.length === input.declarations.length ? itemsOfTargets(plan) : itemsOf(input);
+        : {
+            ...unstored,
+            plan: await writeNow(input, plan, findPreparations(plan.steps, stagesImages), writers, signal),
+          };
+    const items = plan.targets.length === input.declarations.length ? itemsOfTargets(plan, input) : itemsOf(input);
     const cause = { ...input, id: idOf(newId()), operationId: "", items };
     const record = {
       ...withApply(newRecord(options, cause, plan.projects), stackOfApply(plan)),
@@ -148,23 +153,20 @@ export function createApplyRequests(options: ApplyRequestOptions) {
       project: input.project ?? "",
     };
     await storeStacks(options, input, plan, record.apply.created, signal);
-    const predecessors = findPredecessors(view(), record);
-    const isFollowing = predecessors.some((other) => isRunning(other.apply));
-    // The same apply is on probation. It keeps the pruned images for its rollback, and deletes them afterwards.
-    const isRepeated = predecessors.some(({ digest }) => digest === record.digest);
-    const left = isRepeated ? { ...plan, steps: plan.steps.filter(({ change }) => !isImage(change)) } : plan;
-    if (isFollowing || hasWork(left, record))
+    const isFollowing = findPredecessors(view(), record).some((other) => isRunning(other.apply));
+    if (isFollowing || hasWork(plan, record))
       return answer(plan, await storeApply(options, record, items, input.principal, signal), signal);
     await supersedeFailures(options, record, input.principal, signal);
-    return { ...unstored, plan: left };
+    return unstored;
   }
 
-  function itemsOfTargets({ targets }: Plan): readonly ApplyItemRecord[] {
+  function itemsOfTargets({ targets }: Plan, input: ApplyInput): readonly ApplyItemRecord[] {
+    const named = withStagedVersions(view(), input.declarations, input.project);
     return targets.map(({ declaration, ...name }) => {
       if (!isProvided(declaration)) return create(ApplyItemRecordSchema, { declaration });
       const content = { case: declaration.content.case === "image" ? "image" : "template", value: {} } as const;
       const { project, file } = declaration;
-      const imageDigest = lookUpImage(view(), name)?.value.digest ?? "";
+      const imageDigest = lookUpImage(named, name)?.value.digest ?? "";
       return create(ApplyItemRecordSchema, { declaration: { name: name.name, project, file, content }, imageDigest });
     });
   }
@@ -269,6 +271,7 @@ async function writeNow(
       callerNow: () => input,
       fileOf: ({ change }) => input.declarations[change.declaration ?? -1]?.file || input.header.name,
       newStepId: () => undefined,
+      restoredApplyIdsOf: () => [],
       reservedAddresses: reserveAddresses(input),
     },
     steps,

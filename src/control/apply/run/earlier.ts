@@ -10,7 +10,7 @@ import {
   DeclarationSchema,
   type PlannedChange,
 } from "#gen/api/blixard/v1/apply_pb.ts";
-import { GroupSchema, GroupVersionSchema, type Release, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
+import { GroupSchema, GroupVersionSchema } from "#gen/api/blixard/v1/group_pb.ts";
 import { JobSchema } from "#gen/api/blixard/v1/job_pb.ts";
 import {
   type ApplyItemRecord,
@@ -21,6 +21,7 @@ import {
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { backupPolicyKind } from "#kinds/declared/backup/backup-policy.ts";
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
+import { hasDeclaredCount, scalesItself } from "#kinds/declared/group/group-spec.ts";
 import { assignedOf, goodOf } from "#kinds/declared/group/versions.ts";
 import { settingsOf } from "#kinds/declared/job/job.ts";
 import { projectKind } from "#kinds/declared/project.ts";
@@ -31,6 +32,8 @@ import { titleOfObject } from "#kinds/object-errors.ts";
 import { withReferences } from "#kinds/secret-references.ts";
 import { readField } from "#kinds/spec.ts";
 import { allImagesOfPinned, vmOf } from "#kinds/vm-settings.ts";
+import { writerOf } from "#model/applied.ts";
+import { allServersHave } from "#model/cluster/rolling-upgrade.ts";
 import { archiveOfVolume } from "#model/image/file-archives.ts";
 import { imageOfVm, versionKey } from "#model/image/image.ts";
 import { qualifiedName } from "#model/project.ts";
@@ -40,6 +43,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { declareObject } from "../plan-objects.ts";
 import type { Authorship } from "./authorship.ts";
+import { findOtherWriter, lastWriterOf, type Stored } from "./last-writer.ts";
 import { listFirst } from "#model/names.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { fixedAddressOf, fixedPortsOf } from "#model/vm/vm-network.ts";
@@ -55,6 +59,10 @@ const KEPT_KINDS = new Set(
 );
 
 const NAMED_OBJECTS = 10;
+
+export function isImage({ kind }: Pick<ObjectName, "kind">): boolean {
+  return kind === "image" || kind === "template";
+}
 
 export function isEarlier(item: ApplyItemRecord): item is EarlierItem {
   return item.earlier?.object !== undefined;
@@ -74,26 +82,33 @@ export function captureEarlier(
   change: PlannedChange,
   known: EarlierItem | undefined,
 ): EarlierItem | undefined {
-  if (change.kind === "image" || change.kind === "template") return known ? undefined : captureImage(view, change);
+  if (isImage(change)) return known ? undefined : captureImage(view, change);
   const isDeleted = change.action === "delete";
   if (known !== undefined && (!isDeleted || known.declaration === undefined)) return undefined;
   const found = findStored(view, change);
-  const captured = found && ("intent" in found ? captureVm(view, found.intent) : captureObject(found, change));
+  const captured = found && ("intent" in found ? captureVm(view, found.intent) : captureObject(found));
   const { id = "", ...rest } = captured ?? {};
   const fate = { isDeleted, hasLostData: isDeleted && change.lostDisks.length > 0 };
-  if (known === undefined) return itemOf({ ...change, id }, { ...rest, ...fate });
+  if (known === undefined) {
+    const writer = found ? lastWriterOf(found) : writerOf(undefined);
+    const lastWriter = { ...writer, restoredApplyIds: [...writer.restoredApplyIds] };
+    const isRecorded = allServersHave(view.nodes(), "recordedApplies");
+    return itemOf({ ...change, id }, { ...rest, ...fate, ...(isRecorded && { lastWriter }) });
+  }
   // A prune tries again while the object is in use.
   if (known.earlier.isDeleted && known.earlier.hasLostData === fate.hasLostData) return undefined;
   return { ...known, earlier: { ...known.earlier, ...fate, object: { ...known.earlier.object, id } } };
 }
 
-/** A new image stays, so that the next attempt need not send it again. A pruned one cannot return. */
+/** A new image stays, so that the next attempt need not send it again. */
 function captureImage(view: StoreView, change: PlannedChange): EarlierItem | undefined {
-  const { action, project, name } = change;
-  const image = action === "update" ? view.images.get(qualifiedName(change))?.value : undefined;
+  const { action, kind, project, name } = change;
+  const image = action === "create" ? undefined : view.images.get(qualifiedName(change))?.value;
   if (image === undefined) return undefined;
-  const declaration = create(DeclarationSchema, { name, project, content: { case: "image", value: {} } });
-  return itemOf({ ...change, id: "" }, { declaration, version: { imageDigest: image.replacedDigest ?? image.digest } });
+  const content = { case: kind === "image" ? "image" : "template", value: {} } as const;
+  const declaration = create(DeclarationSchema, { name, project, content });
+  const version = { imageDigest: image.replacedDigest ?? image.digest };
+  return itemOf({ ...change, id: "" }, { declaration, version, isDeleted: action === "delete" });
 }
 
 type Captured = Omit<MessageInitShape<typeof EarlierRecordSchema>, "$typeName"> & {
@@ -107,8 +122,6 @@ function itemOf(
   const object = { kind, project, name, id };
   return create(ApplyItemRecordSchema, { declaration, earlier: { ...earlier, object } }) as EarlierItem;
 }
-
-type Stored = { readonly intent: VmIntent } | { readonly kind: Kind; readonly object: ObjectOf };
 
 export function findStored(view: StoreView, { kind: kindName, project, name }: ObjectName): Stored | undefined {
   const kind = kindNamed(kindName);
@@ -144,19 +157,20 @@ function declareVm(view: StoreView, intent: VmIntent, stopped: boolean): Declara
   return create(DeclarationSchema, { name, project, content: { case: "vm", value } });
 }
 
-function captureObject({ kind, object }: Extract<Stored, { kind: Kind }>, change: PlannedChange) {
+function captureObject({ kind, object }: Extract<Stored, { kind: Kind }>) {
   const { id, generation, appliedFrom, valueSources } = object.metadata;
   const written = withReferences(kind, object);
-  // A group without a count in its spec would keep the one that the apply gives it.
-  const isScaled = isMessage(object, GroupSchema) && change.fields.some(({ name }) => name === "count");
-  const count = isScaled ? assignedOf(object).count : undefined;
+  const group = isMessage(object, GroupSchema) ? object : undefined;
+  const isCountDeclared = group !== undefined && hasDeclaredCount(group);
+  // The spec may lack a count that the load has set.
+  const count = group && !isCountDeclared && !scalesItself(group.spec) ? assignedOf(group).count : undefined;
   const declaration = declareObject(
     kind,
     object,
     (field) => readField(written, field) ?? (field.name === "count" ? count : undefined),
     vmOf(object.spec),
   );
-  return { id, generation, appliedFrom, valueSources, declaration, version: versionThatRuns(object) };
+  return { id, generation, appliedFrom, valueSources, isCountDeclared, declaration, version: versionThatRuns(object) };
 }
 
 function versionThatRuns(object: ObjectOf) {
@@ -171,7 +185,7 @@ function versionThatRuns(object: ObjectOf) {
 /** Returns the keys of the images and archives that the object needs to return. */
 export function imagesOfEarlier({ declaration, earlier }: EarlierItem): readonly string[] {
   const { object, version, isDeleted, hasLostData } = earlier;
-  if (object.kind === "image") return [versionKey(qualifiedName(object), version?.imageDigest ?? "")];
+  if (isImage(object)) return [versionKey(qualifiedName(object), version?.imageDigest ?? "")];
   const isEmptyVolume = object.kind === volumeKind.name && isDeleted && !hasLostData;
   const archive =
     isEmptyVolume && declaration?.content.case === "object" && declaration.content.value.spec?.["archive"];
@@ -192,9 +206,10 @@ export function planRollback(view: StoreView, all: readonly EarlierItem[], autho
   const kept: string[] = [];
   const items = all.flatMap((item) => {
     const { object, isDeleted } = item.earlier;
-    if (object.kind === "image") {
+    if (isImage(object)) {
       const image = view.images.get(qualifiedName(object))?.value;
-      if (image === undefined || image.digest === item.earlier.version?.imageDigest) return [];
+      if (image === undefined) return [];
+      if (image.digest === item.earlier.version?.imageDigest) return isDeleted && image.isUnclaimed ? [item] : [];
       if (authorship.includes(image)) return [item];
       notes.push(`${titleOfObject(object)} stays as it is, because it has got another version since.`);
       return [];
@@ -203,7 +218,7 @@ export function planRollback(view: StoreView, all: readonly EarlierItem[], autho
     const isNew = item.declaration === undefined;
     // What somebody else has deleted stays deleted.
     if (found === undefined) return !isNew && isDeleted ? [item] : [];
-    const other = whoHasChanged(found, item, authorship);
+    const other = findOtherWriter(found, item.earlier, authorship);
     if (other !== undefined)
       notes.push(`${titleOfObject(object)} stays as it is, because ${other} has changed it since.`);
     if (other !== undefined) return [];
@@ -235,7 +250,7 @@ function withCountKept(item: EarlierItem, found: Stored, authorship: Authorship)
   const { declaration } = item;
   if (declaration?.content.case !== "object" || !("object" in found) || !isMessage(found.object, GroupSchema))
     return item;
-  if (authorship.includes(found.object.metadata.updated)) return item;
+  if (hasDeclaredCount(found.object) || authorship.includes(found.object.metadata.updated)) return item;
   const { count: _count, ...spec } = declaration.content.value.spec ?? {};
   const content = { case: "object", value: { ...declaration.content.value, spec } } as const;
   return { ...item, declaration: { ...declaration, content } };
@@ -245,37 +260,6 @@ function withCountKept(item: EarlierItem, found: Stored, authorship: Authorship)
 function hasRunOnce(found: Stored): boolean {
   if (!("object" in found) || !isMessage(found.object, JobSchema)) return false;
   return found.object.spec.schedule === "" && found.object.assigned?.runs.some(({ startTime }) => startTime) === true;
-}
-
-/** Scaling a group, running a job and restarting a VM do not count. */
-function whoHasChanged(found: Stored, { earlier }: EarlierItem, authorship: Authorship): string | undefined {
-  if ("intent" in found) {
-    const { operations } = found.intent;
-    const change = operations.find(({ kind }) => kind === "update" || kind === "create");
-    const own = operations.findIndex((each) => authorship.includes(each));
-    // An update replaces the update before it in the list, also that of the apply.
-    const isUpdated = own === -1 && (found.intent.updateCount ?? 0) !== earlier.updateCount;
-    const isLater =
-      change !== undefined && !authorship.includes(change) && (isUpdated || operations.indexOf(change) < own);
-    const isOther = found.intent.id !== earlier.object.id && own === -1;
-    return isLater || isOther ? (change?.caller ?? "") : undefined;
-  }
-  const { metadata } = found.object;
-  if (metadata.id !== earlier.object.id && !authorship.includes(metadata.created)) return metadata.created?.caller;
-  // A run is the last change of its job too, but it has no generation of its own.
-  const ownGenerations = isMessage(found.object, JobSchema) ? 1 : 0;
-  if (metadata.generation <= earlier.generation + ownGenerations || authorship.includes(metadata.updated))
-    return undefined;
-  if (!isMessage(found.object, GroupSchema)) return metadata.updated?.caller;
-  const { versions } = assignedOf(found.object);
-  // The apply may have added no version, as when it has changed only the count.
-  const known = versions.find(({ created }) => authorship.includes(created)) ?? earlier.version;
-  const later = versions.filter(({ number, release }) => number > (known?.number ?? 0) && !hasFailed(release));
-  return later.find(({ cause }) => cause === "update")?.created?.caller;
-}
-
-function hasFailed(release: Release | undefined): boolean {
-  return release?.state === ReleaseState.FAILED || release?.state === ReleaseState.CANCELLED;
 }
 
 /** What the user has accepted for an apply does not hold for its way back. So only an undo has any consent. */

@@ -13,9 +13,9 @@ import { projectKind } from "#kinds/declared/project.ts";
 import { type Kind, pathOf } from "#kinds/kind.ts";
 import { grantsOf } from "#model/access/access.ts";
 import type { Principal } from "#model/access/principal.ts";
-import { stepIdOfApply } from "#model/applied.ts";
+import { applyIdsOf, stepIdOfApply } from "#model/applied.ts";
 import type { EvidenceQuery } from "#model/log/log-query.ts";
-import type { CachedStore } from "#store/cache/read-back.ts";
+import { type CachedStore, catchUp } from "#store/cache/read-back.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { StoreOperation } from "#store/kv/key-value-store.ts";
 import { applyKey } from "#store/kv/keys.ts";
@@ -61,8 +61,8 @@ export interface JournalOptions extends CachedStore, Pick<ObjectAdmissionOptions
 
 export type Journal = Awaited<ReturnType<typeof openJournal>>;
 
-/** The record is rewritten with each progress. Groups keep the images of their versions by themselves. */
-const MAXIMUM_KEPT_IMAGES = 200;
+/** The record is rewritten with each progress, and has about 100 bytes for each. */
+const MAXIMUM_KEPT_IMAGES = 2000;
 
 /** It and its methods throw NOT_LEADER after the term, and STORE_CONFLICT after somebody else has changed the record. */
 export async function openJournal(
@@ -90,6 +90,8 @@ export async function openJournal(
   await save(stored.value);
   const declared = await parts.readItems(id, "declared", { signal });
   const earlier = byObject(await parts.readItems(firstIdOf(seen.value), "earlier", { signal }));
+  /** Only an undo has these. */
+  const undoneItems = byObject(declared);
   const settled = new Set<string>();
   for await (const changes of parts.readChanges(id, seen.value.apply.firstChangeBack ?? 0, { signal }))
     for (const change of changes) noteChange(settled, change);
@@ -131,7 +133,9 @@ export async function openJournal(
     const fileOf = ({ change }: Step): string =>
       (!isRollback && declared[change.declaration ?? -1]?.declaration?.file) || record.header.name;
     const newStepId = (): string => stepIdOfApply(writerId, newId());
-    return writeSteps({ writers, callerNow, fileOf, newStepId, reservedAddresses, signal }, steps);
+    const restored = isRollback ? earlier : undoneItems;
+    const restoredApplyIdsOf = ({ change }: Step) => applyIdsOf(restored.get(pathOf(change))?.earlier.lastWriter);
+    return writeSteps({ writers, callerNow, fileOf, newStepId, restoredApplyIdsOf, reservedAddresses, signal }, steps);
   }
 
   return {
@@ -147,14 +151,6 @@ export async function openJournal(
     async turnBack(changes: Partial<Apply>): Promise<void> {
       await save(turnedBack(seen.value, changes));
       settled.clear();
-    },
-    /** The caller has made and shown these changes. So the apply can take them back, but does not list them. */
-    async takeOver(steps: readonly Step[]): Promise<void> {
-      if (steps.length === 0) return;
-      await keepEarlier(steps);
-      // An author who has lost a right fails at the first plan.
-      await send(steps, new Set());
-      await save(seen.value);
     },
     async write(steps: readonly Step[], reservedAddresses: ReadonlySet<string>): Promise<WriteResult> {
       if (seen.value.apply.firstChangeBack === undefined) await keepEarlier(steps);
@@ -174,7 +170,14 @@ function createWriters(options: JournalOptions, { deleteImage }: ApplyPorts): Wr
   const images = createImageRepository(store);
   return {
     vms: createVmAdmission({ ...writing, vms, images }),
-    images,
+    images: {
+      get: (name, call) => images.get(name, call),
+      // The next step takes the version that the cache has for the name.
+      async chooseVersion(choice, call) {
+        await images.chooseVersion(choice, call);
+        await catchUp(options, call?.signal);
+      },
+    },
     objects: createObjectAdmission({ ...writing, repository, newObjectId: newId }),
     deleteImage,
   };

@@ -135,7 +135,7 @@ export function chooseUndone(
   // It may have failed a moment before the user gave up. Nobody wants to go back twice then.
   if (apply.state === ApplyState.GOING_BACK) throw notUndoable(`apply ${apply.id} is going back already`);
   if (apply.state === ApplyState.WENT_BACK) throw notUndoable(`apply ${apply.id} has gone back already`);
-  const kept = `only the last ${historyLimits.undoable} have them, for ${formatDuration(historyLimits.undoableMs)}`;
+  const kept = `only the last ${historyLimits.undoable} of a stack have them, for ${formatDuration(historyLimits.undoableMs)}`;
   throw notUndoable(`apply ${apply.id} has no earlier settings: ${kept}`);
 }
 

@@ -16,7 +16,10 @@ import { timeFromMessage } from "#wire/common-codec.ts";
 import type { Expiry } from "../../loop/expiry.ts";
 import { firstIdOf } from "./authorship.ts";
 
-/** Each project keeps this many. Earlier settings include old values of secrets, so they go sooner. */
+/**
+ * Each project keeps `applies` records, and beyond those the ones that can be undone. `undoable` holds for each stack, so
+ * a busy one takes no undo away from the others. Earlier settings include old values of secrets, so they go sooner.
+ */
 export const historyLimits = { applies: 50, undoable: 3, undoableMs: 7 * 24 * 3_600_000 } as const;
 /** A caller may still be sending the declarations, or may be waiting for the deletion of its project. */
 const GRACE_MS = 10 * 60_000;
@@ -89,10 +92,12 @@ export function planForgettingStacks(view: StoreView, expiry: Expiry): readonly 
 }
 
 export function planForgetting(view: StoreView, expiry: Expiry): readonly Transaction[] {
-  const [counts, undoable] = [new Map<string, number>(), new Map<string, number>()];
-  function isBeyond(seen: Map<string, number>, { projects }: Apply, limit: number): boolean {
-    for (const project of projects) addCount(seen, project, 1);
-    return projects.every((project) => (seen.get(project) ?? 0) > limit);
+  const counts = new Map<string, number>();
+  /** Counts the apply as one more of this sort in each of its projects. */
+  function isBeyond(sort: string, { projects }: Apply, limit: number): boolean {
+    const keys = projects.map((project) => `${project} ${sort}`);
+    for (const key of keys) addCount(counts, key, 1);
+    return keys.every((key) => (counts.get(key) ?? 0) > limit);
   }
   return inOrder(view).flatMap((stored) => {
     const { value: record } = stored;
@@ -108,13 +113,17 @@ export function planForgetting(view: StoreView, expiry: Expiry): readonly Transa
     const earlier = record.earlierCount > 0 ? [deleteList(firstIdOf(record), "earlier")] : [];
     const isLeftOver =
       isDraft(apply) || apply.projects.some((name) => view.object(projectKind, name, name) === undefined);
-    const isOld = !isDraft(apply) && isBeyond(counts, apply, historyLimits.applies);
+    const keepsUndo =
+      earlier.length > 0 &&
+      !isBeyond(`undoable of ${record.appliedFrom}`, apply, historyLimits.undoable) &&
+      !isBeyond("undoable", apply, historyLimits.applies) &&
+      !isOver("the undo", historyLimits.undoableMs);
+    const isOld = !isDraft(apply) && isBeyond("stored", apply, historyLimits.applies) && !keepsUndo;
     if (isOld || isOfEarlierProject(view, record) || (isLeftOver && isOver("the end", GRACE_MS))) {
       const lists = [deleteList(apply.id, "declared"), deleteList(apply.id, "changes"), ...earlier];
       return { compare, success: [deleteKey(applyKey(apply.id)), ...lists] };
     }
-    if (earlier.length === 0) return [];
-    if (!isBeyond(undoable, apply, historyLimits.undoable) && !isOver("the undo", historyLimits.undoableMs)) return [];
+    if (earlier.length === 0 || keepsUndo) return [];
     return { compare, success: [putApply({ ...record, earlierCount: 0, keptImages: [] }), ...earlier] };
   });
 }

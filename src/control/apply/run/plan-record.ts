@@ -9,11 +9,11 @@ import { lookUpImage } from "#store/cache/find.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { StoredApply } from "#store/records/apply-record.ts";
 import { type ApplyInput, type Plan, planApply } from "../plan-apply.ts";
-import { findImported, stepToVersion } from "../plan-images.ts";
+import { withStagedVersions } from "../plan-images.ts";
 import { ownsVms } from "../plan-owners.ts";
 import { reserveAddresses } from "../reserve-addresses.ts";
 import type { Caller, Step } from "../steps.ts";
-import { declareRollback, type EarlierItem, findStored, isEarlier } from "./earlier.ts";
+import { declareRollback, type EarlierItem, findStored, isEarlier, isImage } from "./earlier.ts";
 import type { Authorship } from "./authorship.ts";
 import type { Failure } from "./plan-next.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -55,8 +55,7 @@ export async function planRecord(planning: RecordPlanning): Promise<RecordPlan> 
   async function plan(input: ApplyInput, notes: readonly string[]): Promise<RecordPlan> {
     return { ...(await planApply(view, input, timeMs, turns)), reservedAddresses: reserveAddresses(input), notes };
   }
-  if (!items.every(isEarlier))
-    return plan({ ...common, declarations: items.flatMap(({ declaration }) => declaration ?? []) }, []);
+  if (!items.every(isEarlier)) return plan({ ...common, declarations: declarationsOf(items) }, []);
   // One object that cannot go back must not keep the others from it.
   const lost = new Set(findLost(view, items));
   const notes = [...lost].map(({ earlier }) => `${titleOfObject(earlier.object)} stays in the trash.`);
@@ -108,10 +107,6 @@ export function explainStay(
   return { note, error: new BlixardError(code ?? "APPLY_NOT_UNDOABLE", message, { hint }) };
 }
 
-export function isImage({ kind }: Pick<ObjectName, "kind">): boolean {
-  return kind === "image" || kind === "template";
-}
-
 /** A new object in its place would start without the data. */
 export function findLost(view: StoreView, items: readonly EarlierItem[]): readonly EarlierItem[] {
   return items.filter(({ earlier }) => earlier.hasLostData && findStored(view, earlier.object) === undefined);
@@ -148,14 +143,11 @@ export function isProvided({ content }: Declaration): boolean {
   return content.case === "image" || content.case === "template";
 }
 
-/** These steps change no version. With them, the apply takes over those that its caller has imported. */
-export function planImportedVersions(view: StoreView, items: readonly ApplyItemRecord[], project: string): Step[] {
-  return items.flatMap(({ declaration, imageDigest }) => {
-    if (declaration?.content.case !== "image") return [];
-    return findImported(view, [{ kind: "image", name: declaration.name, project: declaration.project || project }])
-      .filter(({ digest }) => digest === imageDigest)
-      .map((image) => stepToVersion(image, imageDigest));
-  });
+/** An apply names the version of each image that it was accepted with. */
+function declarationsOf(items: readonly ApplyItemRecord[]): readonly Declaration[] {
+  return items.flatMap(({ declaration, imageDigest }) =>
+    declaration ? { ...declaration, importedDigest: imageDigest } : [],
+  );
 }
 
 /** Somebody may import another version while an object waits for its turn. The object would then get that one. */
@@ -164,13 +156,13 @@ export function findReplacedImage(
   items: readonly ApplyItemRecord[],
   project: string,
 ): Failure | undefined {
-  const replaced = items.find(({ declaration, imageDigest }) => {
-    if (declaration === undefined || imageDigest === "") return false;
-    return (
-      lookUpImage(view, { name: declaration.name, project: declaration.project || project })?.value.digest !==
-      imageDigest
-    );
-  });
-  const message = `image ${replaced?.declaration?.name} was deleted or replaced during the apply`;
+  const images = declarationsOf(items.filter(({ imageDigest }) => imageDigest !== ""));
+  const named = withStagedVersions(view, images, project);
+  const replaced = images.find(
+    (image) =>
+      lookUpImage(named, { name: image.name, project: image.project || project })?.value.digest !==
+      image.importedDigest,
+  );
+  const message = `image ${replaced?.name} was deleted or replaced during the apply`;
   return replaced && { message, code: "IMAGE_NOT_FOUND", hint: "Apply the file again." };
 }

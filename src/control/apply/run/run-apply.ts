@@ -18,7 +18,7 @@ import { endApply } from "./end-apply.ts";
 import { readFailureEvidence } from "./failure-evidence.ts";
 import { PHASES } from "./phases.ts";
 import { type Failure, STALL_LIMIT_MS } from "./plan-next.ts";
-import { findLost, planImportedVersions } from "./plan-record.ts";
+import { findLost } from "./plan-record.ts";
 import { planCancellations } from "./plan-report.ts";
 import { isWanted, volumesOf } from "#disks/rules/vm-volumes.ts";
 import type { Vm } from "#model/vm/vm.ts";
@@ -27,8 +27,6 @@ import type { Vm } from "#model/vm/vm.ts";
 export async function runApply(context: ApplyContext): Promise<void> {
   const { journal } = context;
   const isRollingBack = (): boolean => journal.record().apply.state === ApplyState.GOING_BACK;
-  if (journal.record().apply.changeCount === 0 && !journal.record().apply.isOnProbation)
-    await journal.takeOver(planImportedVersions(context.view(), journal.declared, journal.record().project));
   if (!isRollingBack()) await runPhases(context);
   if (isRollingBack()) await rollBack(context);
 }

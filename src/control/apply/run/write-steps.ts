@@ -5,9 +5,10 @@ import { projectKind } from "#kinds/declared/project.ts";
 import { type ObjectOf, pathOf } from "#kinds/kind.ts";
 import { describePrincipal, requireRole } from "#model/access/principal.ts";
 import { callerWithFile } from "#model/applied.ts";
+import { qualifiedName } from "#model/project.ts";
 import type { ObjectRequest } from "../../objects/object-admission.ts";
 import type { Request } from "../../request.ts";
-import type { Caller, Step, Writers } from "../steps.ts";
+import { type Caller, isImport, type Step, type Writers } from "../steps.ts";
 
 export interface StepWriting {
   readonly writers: Writers;
@@ -15,6 +16,8 @@ export interface StepWriting {
   callerNow(): Caller;
   fileOf(step: Step): string;
   newStepId(): string | undefined;
+  /** See `LastWriter.restoredApplyIds`. */
+  restoredApplyIdsOf(step: Step): readonly string[];
   readonly reservedAddresses: ReadonlySet<string>;
   readonly signal: AbortSignal;
 }
@@ -50,7 +53,8 @@ export async function writeSteps(writing: StepWriting, steps: readonly Step[]): 
     requireRole(principal, "operator", project);
     if (step.effect.kind === "object") caller.authorize(step.effect.request.kind, step.effect.request.verb, project);
     const name = callerWithFile(describePrincipal(principal), writing.fileOf(step));
-    return { principal, caller: name, project, reservedAddresses, stepId: writing.newStepId() };
+    const restoredApplyIds = writing.restoredApplyIdsOf(step);
+    return { principal, caller: name, project, reservedAddresses, restoredApplyIds, stepId: writing.newStepId() };
   }
 
   function complete(step: Step, { input: own, ...request }: ObjectRequest): ObjectRequest {
@@ -69,6 +73,17 @@ export async function writeSteps(writing: StepWriting, steps: readonly Step[]): 
     throw error;
   }
 
+  async function pruneImage(step: Step): Promise<unknown> {
+    const { project, name } = step.change;
+    const { stepId: operationId = "" } = requestOf(step);
+    if (step.stage.kind === "handover") return writers.deleteImage({ project, name }, signal);
+    const digest = (await writers.images.get(qualifiedName(step.change), { signal }))?.value.digest ?? "";
+    return writers.images.chooseVersion(
+      { project, name, from: digest, to: digest, operationId, isUnclaimed: true },
+      { signal },
+    );
+  }
+
   async function writeOne(step: Step): Promise<void> {
     const { change, effect } = step;
     if (refusal !== undefined) return;
@@ -78,7 +93,7 @@ export async function writeSteps(writing: StepWriting, steps: readonly Step[]): 
         return finish(step, await writers.objects[verb](kind, input, signal));
       }
       if (effect.kind === "import") throw new BlixardError("INTERNAL", `only a client can import ${change.name}`);
-      await effect.call(writers, requestOf(step), signal);
+      await (effect.kind === "call" ? effect.call(writers, requestOf(step), signal) : pruneImage(step));
       finish(step);
     } catch (cause) {
       const error = asRefusal(cause);
@@ -143,10 +158,16 @@ function inGroups(steps: readonly Step[]): readonly (readonly Step[])[] {
   return groups;
 }
 
-/** Returns the steps without which the caller cannot provide the missing images and templates. */
-export function findPreparations(steps: readonly Step[]): readonly Step[] {
+/**
+ * Returns the steps without which the caller cannot provide the missing images and templates.
+ * @param stagesImages an image can then be imported before its project exists
+ */
+export function findPreparations(steps: readonly Step[], stagesImages: boolean): readonly Step[] {
   const needed = new Set(steps.flatMap(({ effect }) => (effect.kind === "import" ? effect.needs.map(pathOf) : [])));
-  return steps.filter(
-    ({ change }) => change.action !== "delete" && (change.kind === projectKind.name || needed.has(pathOf(change))),
-  );
+  const needsProjects = !stagesImages || steps.some((step) => isImport(step) && step.change.kind === "template");
+  return steps.filter(({ change }) => {
+    if (change.action === "delete") return false;
+    // A higher quota may make room for the image.
+    return change.kind === projectKind.name ? needsProjects || change.action === "update" : needed.has(pathOf(change));
+  });
 }

@@ -1,7 +1,14 @@
 /** The settings that a group has besides those of its VMs, and the count that follows from them. Pure. */
 import { create } from "@bufbuild/protobuf";
 import { durationMs, type Timestamp } from "@bufbuild/protobuf/wkt";
-import { type GroupAssigned, type GroupSpec, type GroupVersion, ScalingSchema } from "#gen/api/blixard/v1/group_pb.ts";
+import {
+  type Group,
+  type GroupAssigned,
+  type GroupSpec,
+  type GroupVersion,
+  ScalingSchema,
+} from "#gen/api/blixard/v1/group_pb.ts";
+import { applyIdOf } from "#model/applied.ts";
 import { invalid } from "#model/names.ts";
 import { durationField, flagField, integerField, textField } from "#model/vm/vm-field-kinds.ts";
 import { MAXIMUM_COUNT } from "#model/vm/vm-spec.ts";
@@ -18,7 +25,7 @@ export const groupFields = {
   count: integerField({
     title: "Count",
     summary: "Number of members. A group that scales itself only begins with it",
-    otherwise: "1 at first, then unchanged",
+    otherwise: "1, or the count that was set by hand",
     minimum: 0,
     maximum: MAXIMUM_COUNT,
     default: 0,
@@ -149,6 +156,12 @@ export function canaryMsOf({ canary }: GroupSpec): number {
   return canary === undefined ? DEFAULT_CANARY_MS : durationMs(canary);
 }
 
+/** A count that an apply has set follows the file, also back to its default. One from a user or from the load survives. */
+export function hasDeclaredCount({ metadata, assigned }: Group): boolean {
+  const isUnchanged = (assigned?.scalings.length ?? 0) === 0;
+  return assigned?.isCountDeclared ?? (isUnchanged && applyIdOf(metadata?.created?.operationId) !== undefined);
+}
+
 /** @param current undefined for a new group */
 export function planCount(spec: GroupSpec, current: number | undefined): number {
   if (!scalesItself(spec)) return spec.count ?? current ?? 1;
@@ -164,5 +177,10 @@ export function withCount(
 ): GroupAssigned {
   if (count === assigned.count) return assigned;
   const scaling = create(ScalingSchema, { time, fromCount: assigned.count, toCount: count, message });
-  return { ...assigned, count, scalings: [scaling, ...assigned.scalings].slice(0, MAXIMUM_SCALINGS) };
+  return {
+    ...assigned,
+    count,
+    isCountDeclared: false,
+    scalings: [scaling, ...assigned.scalings].slice(0, MAXIMUM_SCALINGS),
+  };
 }

@@ -41,6 +41,7 @@ export const groupKind: Kind<Group> = defineKind({
     pinned: neededVersionsOf,
     largestCount: (group) => Math.max(assignedOf(group).count, group.spec.max),
   },
+  scalingFields: ["count", "stopped"],
   normalize: normalizeGroup,
   uses: (spec, assigned) => [spec, ...(assigned?.versions.filter(isInProgress) ?? [])].flatMap(usesOfJob),
   validate: ({ metadata, spec }, view) => refuseSecondRun(view.object(jobKind, metadata.project, spec.before)),

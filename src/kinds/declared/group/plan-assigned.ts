@@ -12,7 +12,7 @@ import { objectNotFound } from "../../object-errors.ts";
 import { servicesOfPinned } from "../network/vm-services.ts";
 import { changedVmFields, type GivenVm, labelsOfVms, pinVm, readGivenVm } from "../../vm-settings.ts";
 import { volumeKind } from "../volume.ts";
-import { hasVolume, mayOverlap, planCount, scalesItself, withCount } from "./group-spec.ts";
+import { hasDeclaredCount, hasVolume, mayOverlap, planCount, scalesItself, withCount } from "./group-spec.ts";
 import {
   addVersion,
   assignedOf,
@@ -32,7 +32,7 @@ export function planAssigned(
   kind: Kind<Group>,
   group: ObjectOf<Group>,
   view: KindView,
-  { before, restatesVm, returnsTo }: AssignRequest<Group>,
+  { before, restatesVm, isApplied = false, returnsTo }: AssignRequest<Group>,
 ): GroupAssigned {
   const { spec, metadata } = group;
   const change = metadata.updated ?? create(ChangeSchema);
@@ -45,16 +45,17 @@ export function planAssigned(
       ? release(group, view, pinVm(kind, group, view), change)
       : amend(group, changed, { ...readGivenVm(spec.vm), labels: labelsOfVms(kind, group) });
   const versioned = followOverlap({ ...group, assigned: amended }, before, view, change);
-  const wanted = planCount(spec, before?.assigned?.resumedCount ?? before?.assigned?.count);
+  const present = before?.assigned?.resumedCount ?? before?.assigned?.count;
+  const wasDeclared = before !== undefined && hasDeclaredCount(before);
+  const wanted = planCount(spec, isApplied && wasDeclared && !scalesItself(spec) ? undefined : present);
   requireOneWithVolume({ ...group, assigned: { ...versioned, count: wanted } });
   const [count, resumedCount] = spec.stopped === true ? [0, wanted] : [wanted, undefined];
   if (before === undefined) return { ...versioned, count, resumedCount };
-  return withCount(
-    { ...versioned, resumedCount },
-    count,
-    change.time,
-    `${change.caller} ${causeOfCount(before, group)}`,
-  );
+  const why = `${change.caller} ${causeOfCount(before, group)}`;
+  const assigned = withCount({ ...versioned, resumedCount }, count, change.time, why);
+  if (wanted !== present) return { ...assigned, isCountDeclared: returnsTo?.isCountDeclared ?? isApplied };
+  // Stopping and starting the group does not set its count.
+  return count === versioned.count ? assigned : { ...assigned, isCountDeclared: wasDeclared };
 }
 
 function causeOfCount(before: Group, { spec }: ObjectOf<Group>): string {

@@ -25,7 +25,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/object.proto.
  */
 export const file_blixard_v1_object: GenFile = /*@__PURE__*/
-  fileDesc("ChdibGl4YXJkL3YxL29iamVjdC5wcm90bxIKYmxpeGFyZC52MSLzAgoITWV0YWRhdGESCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRIPCgdwcm9qZWN0GAMgASgJEjAKBmxhYmVscxgEIAMoCzIgLmJsaXhhcmQudjEuTWV0YWRhdGEuTGFiZWxzRW50cnkSEgoKZ2VuZXJhdGlvbhgFIAEoDRIjCgdjcmVhdGVkGAYgASgLMhIuYmxpeGFyZC52MS5DaGFuZ2USIwoHdXBkYXRlZBgHIAEoCzISLmJsaXhhcmQudjEuQ2hhbmdlEhQKDGFwcGxpZWRfZnJvbRgIIAEoCRI2ChFzZWNyZXRfcmVmZXJlbmNlcxgJIAMoCzIbLmJsaXhhcmQudjEuU2VjcmV0UmVmZXJlbmNlEi8KDXZhbHVlX3NvdXJjZXMYCiABKAsyGC5ibGl4YXJkLnYxLlZhbHVlU291cmNlcxotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBInEKD1NlY3JldFJlZmVyZW5jZRINCgVmaWVsZBgBIAEoCRINCgVpbmRleBgCIAEoDRIOCgZwcmVmaXgYAyABKAkSDgoGc2VjcmV0GAQgASgJEg8KB3ZlcnNpb24YBSABKA0SDwoHcHJvYmxlbRgGIAEoCSKsAgoMVmFsdWVTb3VyY2VzEg4KBmF1dGhvchgBIAEoCRI8CgpyZWZlcmVuY2VzGAIgAygLMiguYmxpeGFyZC52MS5WYWx1ZVNvdXJjZXMuUmVmZXJlbmNlc0VudHJ5Eh0KD3BsYWluX3ZhcmlhYmxlcxgDIAMoCUIEiMsYARIaCgxoaWRkZW5fdGV4dHMYBCADKAlCBIjLGAESMgoFYWZ0ZXIYFCADKAsyIy5ibGl4YXJkLnYxLlZhbHVlU291cmNlcy5BZnRlckVudHJ5GjEKD1JlZmVyZW5jZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBGiwKCkFmdGVyRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKBAQoGQ2hhbmdlEigKBHRpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBmNhbGxlchgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSJwoFdHJhY2UYBCABKAsyGC5ibGl4YXJkLnYxLlRyYWNlQ29udGV4dCJKCg9PYmplY3RSZWZlcmVuY2USDAoEa2luZBgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEgwKBG5hbWUYAyABKAkSCgoCaWQYBCABKAkiMQoQR2V0T2JqZWN0UmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAki4wEKEkxpc3RPYmplY3RzUmVxdWVzdBIRCglwYWdlX3NpemUYASABKA0SEgoKcGFnZV90b2tlbhgCIAEoCRIPCgdwcm9qZWN0GAMgASgJEhQKDGFsbF9wcm9qZWN0cxgEIAEoCBI6CgZsYWJlbHMYBSADKAsyKi5ibGl4YXJkLnYxLkxpc3RPYmplY3RzUmVxdWVzdC5MYWJlbHNFbnRyeRIUCgxoYXNfd2FybmluZ3MYBiABKAgaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKoAQoTV2F0Y2hPYmplY3RzUmVxdWVzdBIPCgdwcm9qZWN0GAEgASgJEhQKDGFsbF9wcm9qZWN0cxgCIAEoCBI7CgZsYWJlbHMYAyADKAsyKy5ibGl4YXJkLnYxLldhdGNoT2JqZWN0c1JlcXVlc3QuTGFiZWxzRW50cnkaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJeChNEZWxldGVPYmplY3RSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSEgoKZ2VuZXJhdGlvbhgEIAEoDWIGcHJvdG8z", [file_blixard_v1_common, file_blixard_v1_method_rules, file_google_protobuf_timestamp]);
+  fileDesc("ChdibGl4YXJkL3YxL29iamVjdC5wcm90bxIKYmxpeGFyZC52MSKgAwoITWV0YWRhdGESCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRIPCgdwcm9qZWN0GAMgASgJEjAKBmxhYmVscxgEIAMoCzIgLmJsaXhhcmQudjEuTWV0YWRhdGEuTGFiZWxzRW50cnkSEgoKZ2VuZXJhdGlvbhgFIAEoDRIjCgdjcmVhdGVkGAYgASgLMhIuYmxpeGFyZC52MS5DaGFuZ2USIwoHdXBkYXRlZBgHIAEoCzISLmJsaXhhcmQudjEuQ2hhbmdlEhQKDGFwcGxpZWRfZnJvbRgIIAEoCRI2ChFzZWNyZXRfcmVmZXJlbmNlcxgJIAMoCzIbLmJsaXhhcmQudjEuU2VjcmV0UmVmZXJlbmNlEi8KDXZhbHVlX3NvdXJjZXMYCiABKAsyGC5ibGl4YXJkLnYxLlZhbHVlU291cmNlcxIrCgtsYXN0X3dyaXRlchhaIAEoCzIWLmJsaXhhcmQudjEuTGFzdFdyaXRlchotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIk4KCkxhc3RXcml0ZXISFAoMb3BlcmF0aW9uX2lkGAEgASgJEg4KBmNhbGxlchgCIAEoCRIaChJyZXN0b3JlZF9hcHBseV9pZHMYAyADKAkicQoPU2VjcmV0UmVmZXJlbmNlEg0KBWZpZWxkGAEgASgJEg0KBWluZGV4GAIgASgNEg4KBnByZWZpeBgDIAEoCRIOCgZzZWNyZXQYBCABKAkSDwoHdmVyc2lvbhgFIAEoDRIPCgdwcm9ibGVtGAYgASgJIqwCCgxWYWx1ZVNvdXJjZXMSDgoGYXV0aG9yGAEgASgJEjwKCnJlZmVyZW5jZXMYAiADKAsyKC5ibGl4YXJkLnYxLlZhbHVlU291cmNlcy5SZWZlcmVuY2VzRW50cnkSHQoPcGxhaW5fdmFyaWFibGVzGAMgAygJQgSIyxgBEhoKDGhpZGRlbl90ZXh0cxgEIAMoCUIEiMsYARIyCgVhZnRlchgUIAMoCzIjLmJsaXhhcmQudjEuVmFsdWVTb3VyY2VzLkFmdGVyRW50cnkaMQoPUmVmZXJlbmNlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaLAoKQWZ0ZXJFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIoEBCgZDaGFuZ2USKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGY2FsbGVyGAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRInCgV0cmFjZRgEIAEoCzIYLmJsaXhhcmQudjEuVHJhY2VDb250ZXh0IkoKD09iamVjdFJlZmVyZW5jZRIMCgRraW5kGAEgASgJEg8KB3Byb2plY3QYAiABKAkSDAoEbmFtZRgDIAEoCRIKCgJpZBgEIAEoCSIxChBHZXRPYmplY3RSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCSLjAQoSTGlzdE9iamVjdHNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoDRISCgpwYWdlX3Rva2VuGAIgASgJEg8KB3Byb2plY3QYAyABKAkSFAoMYWxsX3Byb2plY3RzGAQgASgIEjoKBmxhYmVscxgFIAMoCzIqLmJsaXhhcmQudjEuTGlzdE9iamVjdHNSZXF1ZXN0LkxhYmVsc0VudHJ5EhQKDGhhc193YXJuaW5ncxgGIAEoCBotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIqgBChNXYXRjaE9iamVjdHNSZXF1ZXN0Eg8KB3Byb2plY3QYASABKAkSFAoMYWxsX3Byb2plY3RzGAIgASgIEjsKBmxhYmVscxgDIAMoCzIrLmJsaXhhcmQudjEuV2F0Y2hPYmplY3RzUmVxdWVzdC5MYWJlbHNFbnRyeRotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIl4KE0RlbGV0ZU9iamVjdFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRISCgpnZW5lcmF0aW9uGAQgASgNYgZwcm90bzM", [file_blixard_v1_common, file_blixard_v1_method_rules, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Metadata
@@ -96,6 +96,13 @@ export type Metadata = Message<"blixard.v1.Metadata"> & {
    * @generated from field: blixard.v1.ValueSources value_sources = 10;
    */
   valueSources?: ValueSources | undefined;
+
+  /**
+   * Only the store has this. Absent: no request has changed the settings since the creation.
+   *
+   * @generated from field: blixard.v1.LastWriter last_writer = 90;
+   */
+  lastWriter?: LastWriter | undefined;
 };
 
 /**
@@ -104,6 +111,39 @@ export type Metadata = Message<"blixard.v1.Metadata"> & {
  */
 export const MetadataSchema: GenMessage<Metadata> = /*@__PURE__*/
   messageDesc(file_blixard_v1_object, 0);
+
+/**
+ * The request that has last changed the settings of an object or a VM. A rollback spares what others have written.
+ *
+ * @generated from message blixard.v1.LastWriter
+ */
+export type LastWriter = Message<"blixard.v1.LastWriter"> & {
+  /**
+   * That of an apply contains the ID of the apply.
+   *
+   * @generated from field: string operation_id = 1;
+   */
+  operationId: string;
+
+  /**
+   * @generated from field: string caller = 2;
+   */
+  caller: string;
+
+  /**
+   * The request belongs to a rollback or an undo, and has brought back the settings of the applies with these IDs.
+   *
+   * @generated from field: repeated string restored_apply_ids = 3;
+   */
+  restoredApplyIds: string[];
+};
+
+/**
+ * Describes the message blixard.v1.LastWriter.
+ * Use `create(LastWriterSchema)` to create a new message.
+ */
+export const LastWriterSchema: GenMessage<LastWriter> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_object, 1);
 
 /**
  * @generated from message blixard.v1.SecretReference
@@ -155,7 +195,7 @@ export type SecretReference = Message<"blixard.v1.SecretReference"> & {
  * Use `create(SecretReferenceSchema)` to create a new message.
  */
 export const SecretReferenceSchema: GenMessage<SecretReference> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_object, 1);
+  messageDesc(file_blixard_v1_object, 2);
 
 /**
  * Says where the last apply has got the settings of VMs that may be secrets.
@@ -204,7 +244,7 @@ export type ValueSources = Message<"blixard.v1.ValueSources"> & {
  * Use `create(ValueSourcesSchema)` to create a new message.
  */
 export const ValueSourcesSchema: GenMessage<ValueSources> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_object, 2);
+  messageDesc(file_blixard_v1_object, 3);
 
 /**
  * A request that changed an object.
@@ -240,7 +280,7 @@ export type Change = Message<"blixard.v1.Change"> & {
  * Use `create(ChangeSchema)` to create a new message.
  */
 export const ChangeSchema: GenMessage<Change> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_object, 3);
+  messageDesc(file_blixard_v1_object, 4);
 
 /**
  * Names an object of any kind, or a VM.
@@ -276,7 +316,7 @@ export type ObjectReference = Message<"blixard.v1.ObjectReference"> & {
  * Use `create(ObjectReferenceSchema)` to create a new message.
  */
 export const ObjectReferenceSchema: GenMessage<ObjectReference> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_object, 4);
+  messageDesc(file_blixard_v1_object, 5);
 
 /**
  * @generated from message blixard.v1.GetObjectRequest
@@ -302,7 +342,7 @@ export type GetObjectRequest = Message<"blixard.v1.GetObjectRequest"> & {
  * Use `create(GetObjectRequestSchema)` to create a new message.
  */
 export const GetObjectRequestSchema: GenMessage<GetObjectRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_object, 5);
+  messageDesc(file_blixard_v1_object, 6);
 
 /**
  * @generated from message blixard.v1.ListObjectsRequest
@@ -354,7 +394,7 @@ export type ListObjectsRequest = Message<"blixard.v1.ListObjectsRequest"> & {
  * Use `create(ListObjectsRequestSchema)` to create a new message.
  */
 export const ListObjectsRequestSchema: GenMessage<ListObjectsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_object, 6);
+  messageDesc(file_blixard_v1_object, 7);
 
 /**
  * @generated from message blixard.v1.WatchObjectsRequest
@@ -387,7 +427,7 @@ export type WatchObjectsRequest = Message<"blixard.v1.WatchObjectsRequest"> & {
  * Use `create(WatchObjectsRequestSchema)` to create a new message.
  */
 export const WatchObjectsRequestSchema: GenMessage<WatchObjectsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_object, 7);
+  messageDesc(file_blixard_v1_object, 8);
 
 /**
  * @generated from message blixard.v1.DeleteObjectRequest
@@ -425,5 +465,5 @@ export type DeleteObjectRequest = Message<"blixard.v1.DeleteObjectRequest"> & {
  * Use `create(DeleteObjectRequestSchema)` to create a new message.
  */
 export const DeleteObjectRequestSchema: GenMessage<DeleteObjectRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_object, 8);
+  messageDesc(file_blixard_v1_object, 9);
 

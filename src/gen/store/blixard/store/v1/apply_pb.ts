@@ -11,7 +11,7 @@ import { file_blixard_v1_apply } from "../../../../api/blixard/v1/apply_pb.ts";
 import type { GroupVersion } from "../../../../api/blixard/v1/group_pb.ts";
 import { file_blixard_v1_group } from "../../../../api/blixard/v1/group_pb.ts";
 import { file_blixard_v1_method_rules } from "../../../../api/blixard/v1/method_rules_pb.ts";
-import type { ObjectReference, ValueSources } from "../../../../api/blixard/v1/object_pb.ts";
+import type { LastWriter, ObjectReference, ValueSources } from "../../../../api/blixard/v1/object_pb.ts";
 import { file_blixard_v1_object } from "../../../../api/blixard/v1/object_pb.ts";
 import type { ProblemEvidence } from "../../../../api/blixard/v1/problem_pb.ts";
 import { file_blixard_v1_problem } from "../../../../api/blixard/v1/problem_pb.ts";
@@ -23,7 +23,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/store/v1/apply.proto.
  */
 export const file_blixard_store_v1_apply: GenFile = /*@__PURE__*/
-  fileDesc("ChxibGl4YXJkL3N0b3JlL3YxL2FwcGx5LnByb3RvEhBibGl4YXJkLnN0b3JlLnYxIr0ECgtBcHBseVJlY29yZBIgCgVhcHBseRgBIAEoCzIRLmJsaXhhcmQudjEuQXBwbHkSJwoGaGVhZGVyGAIgASgLMhcuYmxpeGFyZC52MS5BcHBseUhlYWRlchIPCgdwcm9qZWN0GAMgASgJEg4KBHVzZXIYBCABKAlIABIPCgVvd25lchgFIAEoCEgAEhQKBmRpZ2VzdBgGIAEoCUIEiMsYARIUCgxhcHBsaWVkX2Zyb20YByABKAkSEAoIc2VxdWVuY2UYCCABKAQSDwoHbGluZWFnZRgJIAMoCRJCCgtwcm9qZWN0X2lkcxgKIAMoCzItLmJsaXhhcmQuc3RvcmUudjEuQXBwbHlSZWNvcmQuUHJvamVjdElkc0VudHJ5EhUKDWVhcmxpZXJfY291bnQYCyABKA0SEwoLa2VwdF9pbWFnZXMYDCADKAkSFgoOZGVjbGFyZWRfYnl0ZXMYDSABKA0SFQoNaW50ZXJ2ZW50aW9ucxgOIAEoDRIRCgl1bmRvbmVfYnkYDyABKAkSLQoIZXZpZGVuY2UYECABKAsyGy5ibGl4YXJkLnYxLlByb2JsZW1FdmlkZW5jZRIVCg1pc19zdXBlcnNlZGVkGBEgASgIEi0KDHVuZG9fY29uc2VudBhkIAEoCzIXLmJsaXhhcmQudjEuQXBwbHlIZWFkZXIaMQoPUHJvamVjdElkc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCCAoGYXV0aG9yIs8BCgtTdGFja1JlY29yZBIgCgVzdGFjaxgBIAEoCzIRLmJsaXhhcmQudjEuU3RhY2sSMQoPZm9ybWVyX3NlcnZpY2VzGAIgAygLMhguYmxpeGFyZC52MS5TdGFja1NlcnZpY2USEQoJb3RoZXJfaWRzGAMgAygJEisKCmRpc3Bvc2FibGUYBCADKAsyFy5ibGl4YXJkLnYxLlN0YWNrT2JqZWN0EisKCnVuZGVjbGFyZWQYBSADKAsyFy5ibGl4YXJkLnYxLlN0YWNrT2JqZWN0InsKD0FwcGx5UGFydFJlY29yZBI2CgVpdGVtcxgBIAMoCzIhLmJsaXhhcmQuc3RvcmUudjEuQXBwbHlJdGVtUmVjb3JkQgSIyxgBEjAKB2NoYW5nZXMYAiADKAsyGS5ibGl4YXJkLnYxLlBsYW5uZWRDaGFuZ2VCBIjLGAEihwEKD0FwcGx5SXRlbVJlY29yZBIsCgtkZWNsYXJhdGlvbhgBIAEoCzIXLmJsaXhhcmQudjEuRGVjbGFyYXRpb24SMAoHZWFybGllchgCIAEoCzIfLmJsaXhhcmQuc3RvcmUudjEuRWFybGllclJlY29yZBIUCgxpbWFnZV9kaWdlc3QYAyABKAkigwIKDUVhcmxpZXJSZWNvcmQSKwoGb2JqZWN0GAEgASgLMhsuYmxpeGFyZC52MS5PYmplY3RSZWZlcmVuY2USKQoHdmVyc2lvbhgCIAEoCzIYLmJsaXhhcmQudjEuR3JvdXBWZXJzaW9uEi8KDXZhbHVlX3NvdXJjZXMYAyABKAsyGC5ibGl4YXJkLnYxLlZhbHVlU291cmNlcxIUCgxhcHBsaWVkX2Zyb20YBCABKAkSEgoKZ2VuZXJhdGlvbhgFIAEoDRIVCg1oYXNfbG9zdF9kYXRhGAYgASgIEhIKCmlzX2RlbGV0ZWQYByABKAgSFAoMdXBkYXRlX2NvdW50GAggASgNYgZwcm90bzM", [file_blixard_v1_apply, file_blixard_v1_group, file_blixard_v1_method_rules, file_blixard_v1_object, file_blixard_v1_problem, file_blixard_v1_stack]);
+  fileDesc("ChxibGl4YXJkL3N0b3JlL3YxL2FwcGx5LnByb3RvEhBibGl4YXJkLnN0b3JlLnYxIr0ECgtBcHBseVJlY29yZBIgCgVhcHBseRgBIAEoCzIRLmJsaXhhcmQudjEuQXBwbHkSJwoGaGVhZGVyGAIgASgLMhcuYmxpeGFyZC52MS5BcHBseUhlYWRlchIPCgdwcm9qZWN0GAMgASgJEg4KBHVzZXIYBCABKAlIABIPCgVvd25lchgFIAEoCEgAEhQKBmRpZ2VzdBgGIAEoCUIEiMsYARIUCgxhcHBsaWVkX2Zyb20YByABKAkSEAoIc2VxdWVuY2UYCCABKAQSDwoHbGluZWFnZRgJIAMoCRJCCgtwcm9qZWN0X2lkcxgKIAMoCzItLmJsaXhhcmQuc3RvcmUudjEuQXBwbHlSZWNvcmQuUHJvamVjdElkc0VudHJ5EhUKDWVhcmxpZXJfY291bnQYCyABKA0SEwoLa2VwdF9pbWFnZXMYDCADKAkSFgoOZGVjbGFyZWRfYnl0ZXMYDSABKA0SFQoNaW50ZXJ2ZW50aW9ucxgOIAEoDRIRCgl1bmRvbmVfYnkYDyABKAkSLQoIZXZpZGVuY2UYECABKAsyGy5ibGl4YXJkLnYxLlByb2JsZW1FdmlkZW5jZRIVCg1pc19zdXBlcnNlZGVkGBEgASgIEi0KDHVuZG9fY29uc2VudBhkIAEoCzIXLmJsaXhhcmQudjEuQXBwbHlIZWFkZXIaMQoPUHJvamVjdElkc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCCAoGYXV0aG9yIs8BCgtTdGFja1JlY29yZBIgCgVzdGFjaxgBIAEoCzIRLmJsaXhhcmQudjEuU3RhY2sSMQoPZm9ybWVyX3NlcnZpY2VzGAIgAygLMhguYmxpeGFyZC52MS5TdGFja1NlcnZpY2USEQoJb3RoZXJfaWRzGAMgAygJEisKCmRpc3Bvc2FibGUYBCADKAsyFy5ibGl4YXJkLnYxLlN0YWNrT2JqZWN0EisKCnVuZGVjbGFyZWQYBSADKAsyFy5ibGl4YXJkLnYxLlN0YWNrT2JqZWN0InsKD0FwcGx5UGFydFJlY29yZBI2CgVpdGVtcxgBIAMoCzIhLmJsaXhhcmQuc3RvcmUudjEuQXBwbHlJdGVtUmVjb3JkQgSIyxgBEjAKB2NoYW5nZXMYAiADKAsyGS5ibGl4YXJkLnYxLlBsYW5uZWRDaGFuZ2VCBIjLGAEihwEKD0FwcGx5SXRlbVJlY29yZBIsCgtkZWNsYXJhdGlvbhgBIAEoCzIXLmJsaXhhcmQudjEuRGVjbGFyYXRpb24SMAoHZWFybGllchgCIAEoCzIfLmJsaXhhcmQuc3RvcmUudjEuRWFybGllclJlY29yZBIUCgxpbWFnZV9kaWdlc3QYAyABKAkiywIKDUVhcmxpZXJSZWNvcmQSKwoGb2JqZWN0GAEgASgLMhsuYmxpeGFyZC52MS5PYmplY3RSZWZlcmVuY2USKQoHdmVyc2lvbhgCIAEoCzIYLmJsaXhhcmQudjEuR3JvdXBWZXJzaW9uEi8KDXZhbHVlX3NvdXJjZXMYAyABKAsyGC5ibGl4YXJkLnYxLlZhbHVlU291cmNlcxIUCgxhcHBsaWVkX2Zyb20YBCABKAkSEgoKZ2VuZXJhdGlvbhgFIAEoDRIVCg1oYXNfbG9zdF9kYXRhGAYgASgIEhIKCmlzX2RlbGV0ZWQYByABKAgSFAoMdXBkYXRlX2NvdW50GAggASgNEisKC2xhc3Rfd3JpdGVyGFogASgLMhYuYmxpeGFyZC52MS5MYXN0V3JpdGVyEhkKEWlzX2NvdW50X2RlY2xhcmVkGFsgASgIYgZwcm90bzM", [file_blixard_v1_apply, file_blixard_v1_group, file_blixard_v1_method_rules, file_blixard_v1_object, file_blixard_v1_problem, file_blixard_v1_stack]);
 
 /**
  * applies/<id>. While its parts are being stored, its state is unspecified.
@@ -331,6 +331,20 @@ export type EarlierRecord = Message<"blixard.store.v1.EarlierRecord"> & {
    * @generated from field: uint32 update_count = 8;
    */
   updateCount: number;
+
+  /**
+   * Absent: the apply began beside a server that does not record writers. Empty: the object did not exist.
+   *
+   * @generated from field: blixard.v1.LastWriter last_writer = 90;
+   */
+  lastWriter?: LastWriter | undefined;
+
+  /**
+   * See `GroupAssigned.is_count_declared`.
+   *
+   * @generated from field: bool is_count_declared = 91;
+   */
+  isCountDeclared: boolean;
 };
 
 /**
