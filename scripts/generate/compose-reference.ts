@@ -65,12 +65,38 @@ If the cluster has pulled an image and its registry cannot be asked, \`apply\` a
 | a named or an anonymous volume | a [volume](../how-to/volumes.md) of 10 GiB that grows, with two copies where the cluster has room |
 | a folder that a service can write to | such a volume. What the folder has moves in once, and later changes there do not follow |
 | a folder that all services mount with \`:ro\`, or at \`/docker-entrypoint-initdb.d\`, \`/docker-entrypoint.d\`, \`/etc/nginx/conf.d\` or \`/etc/nginx/templates\` | [files](../how-to/containers.md#mount-files-and-folders) that each apply sends. A change starts a release |
-| a file | such a file. What the program writes to it is lost, so a database file without \`:ro\` is refused |
+| a file | such a file, which is read-only also without \`:ro\`, so that no write is lost. A shell script stays writable for \`chmod\` |
+| a file without \`:ro\` whose name says that it has data, such as \`db.json\`, \`app.sqlite\` or \`app.log\` | a refusal. Mount its folder |
 | a path that does not exist | an empty folder, as in Docker |
 | the host's time zone, \`/dev/shm\`, \`/lib/modules\`, or a file such as \`/etc/passwd\` at its own path | nothing, with a note |
 | Docker's socket, devices, the host's system folders | a refusal |
 
 As in Docker, each folder that an image declares with \`VOLUME\` keeps its data: \`apply\` reads the image, and gives the folder a volume. To keep a service a group, put that folder under \`tmpfs\`. Jobs get no such volumes, and neither do \`/tmp\`, \`/run\` and \`/var/cache\`. \`convert\` reads no image, and knows only the folders of PostgreSQL, MySQL, MariaDB, MongoDB, RabbitMQ and some other databases.
+
+If a program must change a mounted file, and the change need not last, set \`x-blixard.mounts: { /etc/app.conf: files }\`. A file that release 0.2.0 has mounted writable stays so, with a warning.
+
+Docker keeps a \`VOLUME\` below a mount apart from that mount. So if a folder moves in, and has nothing at such a place, the apply is refused, and says how to move the rest in. Files from Windows and macOS go to the program's user, or for root to the owner of the image's folder.
+
+### Names of volumes
+
+| in the project \`shop\` | name |
+|---|---|
+| the volume \`data\` | \`shop-data\` |
+| the folder \`./media\` | \`shop-media\` |
+| the anonymous volume or the \`VOLUME\` \`/data\` of the service \`redis\` | \`shop-redis-data\` |
+
+A name is shortened to 20 characters, and gets a further word or a number if it is taken. The label \`compose.key\` then says which mount the volume stands for, so leave that label alone. Volumes of release 0.2.0 keep their names, such as \`media-z58z3\`, which \`convert\` cannot know.
+
+### Edits and data
+
+[No service finds other data than it had](../explanation/applies.md#no-program-finds-other-data), unless you say so.
+
+| edit | what happens |
+|---|---|
+| rename a service | With \`--prune\`, it keeps all its volumes. An anonymous one follows if a new service has the image of one that has left the file. If that fits several, the apply is refused: rename one at a time |
+| remove a service | Its volumes stay, and it finds them when you add it again. \`--prune --delete-data NAME\` deletes one |
+| change the source or the path of a mount, or remove it | The apply needs \`--leave-data NAME\`. So does an image that no longer declares a \`VOLUME\` |
+| rename a volume's key, or turn a folder into a named volume | The same. To keep the data, give the volume the earlier name: \`volumes: { state: { name: shop-data } }\` |
 
 ## Ports and networks
 

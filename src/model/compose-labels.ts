@@ -6,6 +6,8 @@ export const SERVICE_LABEL = "compose.service";
 export const DATA_LABEL = "compose.data";
 /** A volume has its key in this label, unless its name is the key. See `cli/compose/translate/volume-names.ts`. */
 export const VOLUME_KEY_LABEL = "compose.key";
+/** A volume with a key has this label if the file gives it no name and no folder. */
+export const ANONYMOUS_LABEL = "compose.anonymous";
 
 export function keyOfVolume({ name, labels }: { name: string; labels: Readonly<Record<string, string>> }): string {
   return labels[VOLUME_KEY_LABEL] ?? name;

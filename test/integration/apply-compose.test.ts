@@ -79,8 +79,8 @@ test("a folder that an image declares gets a volume, and no plan guesses while t
 
   const planned = await scene.run("diff", "-f", path);
   assert.match(planned.errors, /compose.yaml:3:5: services.web.image: the image keeps data in \/data/);
-  assert.match(planned.output, /^\+ volume data-\w{5}$[^]*^\+ vm shop-web$/m);
-  assert.match(await scene.succeed("apply", "-f", path), /^\+ volume data-\w{5}$/m);
+  assert.match(planned.output, /^\+ volume shop-web-data$[^]*^\+ vm shop-web$/m);
+  assert.match(await scene.succeed("apply", "-f", path), /^\+ volume shop-web-data$/m);
   failOnce();
   const again = await scene.run("diff", "-f", path);
   assert.match(again.errors, /image shop-app: source: it is unknown whether the source has changed/);

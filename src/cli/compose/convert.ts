@@ -60,7 +60,12 @@ export function convertCompose(request: ProjectRequest, options: TranslationOpti
   };
   const problems = [...report.problems, ...file.problems.map(relocated)];
   if (problems.length > 0) throw fileError(path, problems);
-  const tables = file.tables.map((table) => ({ ...table, placeAt: (position: Position) => originAt(position).place }));
+  const innerFolders = Map.groupBy(translation.innerFolders, ({ volume }) => volume);
+  const tables = file.tables.map((table) => ({
+    ...table,
+    placeAt: (position: Position) => originAt(position).place,
+    ...(table.format.kind === "volume" && { innerFolders: innerFolders.get(table.declaration.name) ?? [] }),
+  }));
   // The others advise on the TOML, which the user has not written.
   const warnings = file.warnings.filter((warning) => !warning.startsWith(`${tomlPath}:`));
   const explanations = report.notes.filter((note) => !report.isLasting(note));

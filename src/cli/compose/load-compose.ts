@@ -1,6 +1,7 @@
 /** Makes the request of an apply from Compose files: find their stack ─► translate ─► leave out what is not meant. */
 import type { ApplyProblem } from "#gen/api/blixard/v1/apply_pb.ts";
 import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
+import { VolumeService } from "#gen/api/blixard/v1/volume_pb.ts";
 import { describe, listFirst } from "#model/names.ts";
 import { comparableName } from "#model/stack.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
@@ -16,6 +17,7 @@ import { type ComposeChoice, readComposeFiles, readFilesLine } from "./read-file
 import type { ProjectRequest } from "./read/load-project.ts";
 import { selectServices, type ServiceSelection } from "./select-services.ts";
 import { refuseMovedFolder, stackNotes } from "./stack-notes.ts";
+import { listStoredVolumes } from "./stored-volumes.ts";
 import type { TranslationOptions } from "./translate/translation.ts";
 
 export interface LoadChoice extends ComposeChoice {
@@ -59,7 +61,8 @@ export async function loadCompose(
       loaded: { files, movedTo, ...selectServices({ ...conversion, tables: all }, found.services, selection) },
     };
   }
-  const plain = { isPrinted: false, reachesLan: true, stack: found.stack };
+  const volumes = await listStoredVolumes(context.node.client(VolumeService), found.project);
+  const plain = { isPrinted: false, reachesLan: true, stack: found.stack, volumes };
   const first = convert(plain);
   const { tables } = first.loaded;
   const { optionalVms, addresses } = first.conversion;

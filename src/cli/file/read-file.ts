@@ -41,6 +41,18 @@ export interface Table {
   readonly declaration: Declaration;
   /** A table that was made from a Compose file has its places there. */
   readonly placeAt?: (position: Position) => Place;
+  /** Only a volume of a Compose file has these. */
+  readonly innerFolders?: readonly InnerFolder[];
+}
+
+/** An image declares this folder, and its service mounts a volume above it. */
+export interface InnerFolder {
+  readonly volume: string;
+  /** It is relative to the top of the volume. */
+  readonly folder: string;
+  readonly service: string;
+  /** The service has it at this path. */
+  readonly path: string;
 }
 
 export interface ParsedFile {

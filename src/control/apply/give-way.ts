@@ -12,6 +12,7 @@ import { hasArrived, volumesOf } from "#disks/rules/vm-volumes.ts";
 import { publishedPortsOf } from "#model/vm/vm-network.ts";
 import { planSettings } from "../vm/plan-vm-update.ts";
 import { type Need, type Planning, stepFor, type DeclaredObject, type Transition, type Preemption } from "./steps.ts";
+import { SERVICE_LABEL } from "#model/compose-labels.ts";
 
 /** A guest may have the VM's present settings. */
 export function hasGuest(vm: Vm): boolean {
@@ -19,7 +20,7 @@ export function hasGuest(vm: Vm): boolean {
 }
 
 /** Returns the changes of its volumes for which the VM first has to stop, or to give a volume up. */
-export function findOwnNeeds(vm: Vm, next: VmIntent): readonly Need[] {
+export function findOwnNeeds(vm: Vm, next: VmIntent, mayRestart: boolean): readonly Need[] {
   const again = volumesOf(vm)
     .filter(hasArrived)
     .flatMap(({ name, path, volume }) => {
@@ -28,7 +29,10 @@ export function findOwnNeeds(vm: Vm, next: VmIntent): readonly Need[] {
       const place = wanted.path === undefined ? "without a path" : `at ${wanted.path}`;
       return { ...claimOfVolume(next.project, name), description: `volume ${name} ${place}` };
     });
-  return mustStopForCopy(vm, next) ? [{ description: "a second copy of its disks" }, ...again] : again;
+  if (mustStopForCopy(vm, next)) return [{ description: "a second copy of its disks" }, ...again];
+  // As in Docker, a service starts again with other mounts. Its program would hold the folder open, or never look again.
+  const restarts = mayRestart && next.spec.labels[SERVICE_LABEL] !== undefined && hasGuest(vm);
+  return restarts ? [{ description: "other volumes" }, ...again] : again;
 }
 
 /** @param next the VM as the file declares it */

@@ -189,7 +189,12 @@ export async function planApply(stored: StoreView, input: ApplyInput, timeMs: nu
     ...(await plan(ofCase("vm"), createVmPlanner(planning))),
     ...(await planObjects(objects.filter(ownsVms))),
   ];
-  const facts = { ...input, staying: transitions, undeclared: input.removed ?? undeclared, positions };
+  const facts = {
+    ...input,
+    staying: transitions,
+    undeclared: [...new Set([...pruned, ...(input.removed ? [] : undeclared)])],
+    positions,
+  };
   const { staying, ...data } = planData(planning, facts, attempt);
   checkClaims(planning, staying, attempt);
   const dependencies = planAfter(planning, attempt);

@@ -18,18 +18,18 @@ import { targetOf } from "#kinds/declared/group/versions.ts";
 import { dataOf, volumeKind } from "#kinds/declared/volume.ts";
 import { type ObjectName, type ObjectOf, pathOf } from "#kinds/kind.ts";
 import { titleOfObject } from "#kinds/object-errors.ts";
-import { readGivenVm, vmOf } from "#kinds/vm-settings.ts";
+import { type GivenVm, readGivenVm, vmOf } from "#kinds/vm-settings.ts";
 import { keyOfVolume, SERVICE_LABEL } from "#model/compose-labels.ts";
 import { listFirst } from "#model/names.ts";
 import { MAIN_PROGRAM } from "#model/program-names.ts";
 import { withCommandsIn } from "#model/project.ts";
+import { nameInStackId } from "#model/stack.ts";
 import {
   compareData,
   type DataChange,
   type DataPlace,
   type DataProgram,
   isSameStorage,
-  type MountSettings,
   mountsOfPrograms,
 } from "#model/vm/program-data.ts";
 import { isBeingDeleted, wantedSettings } from "#model/vm/vm-intent.ts";
@@ -45,6 +45,7 @@ interface Program extends DataProgram {
   /** For example "service db". */
   readonly title: string;
   readonly isOfCompose: boolean;
+  readonly image: string;
 }
 
 type Change = DataChange<Program>;
@@ -76,8 +77,12 @@ const NAMED_CHANGES = 3;
 export function planData(planning: Planning, facts: DataFacts, attempt: Attempt): DataPlan {
   const { staying, undeclared, positions, isRollback = false, retired } = facts;
   const before = [...staying, ...undeclared].flatMap((object) => programsNow(planning.view, object));
-  const after = staying.flatMap((each) => (retired?.has(pathOf(each)) ? [] : programsPlanned(planning, each)));
-  const changes = compareData(before, after);
+  const planned = staying.flatMap((each) => (retired?.has(pathOf(each)) ? [] : programsPlanned(planning, each)));
+  const { programs: after, renamed } = followRenames(planning, before, planned);
+  // A service with a new name may as well be another one. Only a volume in place of the earlier one speaks against that.
+  const changes = compareData(before, after).filter(
+    (change) => change.gets !== undefined || !renamed.has(change.after),
+  );
   const consent = consentOf(planning.header);
   const deleted = new Set(planning.header.prune ? undeclared.filter(consent.mayDelete).map(pathOf) : []);
   function isAccepted(change: Change): boolean {
@@ -100,6 +105,22 @@ export function planData(planning: Planning, facts: DataFacts, attempt: Attempt)
       ...describeNamesakes(planning, staying),
     ],
   };
+}
+
+/** A search and replace in a Compose file renames a service together with its volume. */
+function followRenames({ isInApply }: Planning, before: readonly Program[], planned: readonly Program[]) {
+  const onlyIn = (some: readonly Program[], others: readonly Program[]) => {
+    const ids = new Set(others.map(({ id }) => id));
+    const own = some.filter(({ id, isOfCompose, object }) => isOfCompose && !ids.has(id) && isInApply(object));
+    return Map.groupBy(own, ({ object, image }) => `${object.project} ${image.endsWith("-build") ? "build" : image}`);
+  };
+  const departing = onlyIn(before, planned);
+  const successors = new Map<Program, Program>();
+  for (const [image, [arriving, rival]] of onlyIn(planned, before)) {
+    const [former, other] = departing.get(image) ?? [];
+    if (arriving && former && !rival && !other) successors.set(arriving, { ...arriving, id: former.id });
+  }
+  return { programs: planned.map((each) => successors.get(each) ?? each), renamed: new Set(successors.values()) };
 }
 
 function byHost(changes: readonly Change[]): ReadonlyMap<string, readonly Change[]> {
@@ -148,16 +169,17 @@ function findReturnedGroups(view: StoreView, staying: readonly Transition[], aft
  */
 function programsOf(
   { kind, project, name }: ObjectName,
-  settings: MountSettings,
+  settings: GivenVm,
   labels: Readonly<Record<string, string>>,
   stackId = "",
 ): readonly Program[] {
   const object = { kind, project, name };
-  const prefix = `${stackId.replaceAll(/^set |@.*/g, "")}-`;
+  const prefix = `${nameInStackId(stackId)}-`;
   const isOfCompose = labels[SERVICE_LABEL] !== undefined && name.startsWith(prefix);
   return Array.from(mountsOfPrograms(settings), ([program, mounts]) => {
     const isMain = program === MAIN_PROGRAM;
-    const common = { object, host: pathOf(object), mounts, isOfCompose };
+    const image = settings.programs?.find((each) => each.name === program)?.image || (settings.image ?? "");
+    const common = { object, host: pathOf(object), mounts, isOfCompose, image };
     if (!isOfCompose) {
       const title = `${isMain ? "" : `program ${program} of `}${titleOfObject(object)}`;
       return { ...common, id: `${project}/${name}/${program}`, title };

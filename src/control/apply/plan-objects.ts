@@ -2,6 +2,7 @@
 import { create, fromJson, isMessage, type JsonObject, type Message, toJson } from "@bufbuild/protobuf";
 import { type Declaration, DeclarationSchema } from "#gen/api/blixard/v1/apply_pb.ts";
 import { GroupSchema } from "#gen/api/blixard/v1/group_pb.ts";
+import { JobSchema } from "#gen/api/blixard/v1/job_pb.ts";
 import type { VmSpec as VmSpecMessage } from "#gen/api/blixard/v1/vm_pb.ts";
 import { type Change, ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { ServiceSchema } from "#gen/api/blixard/v1/service_pb.ts";
@@ -48,6 +49,7 @@ import {
   useImageAndVolumes,
   withKeptCount,
   withMembers,
+  withVolumesOfRuns,
 } from "./plan-owners.ts";
 import { sourcesOf } from "./variables.ts";
 import { notesOfPorts } from "./port-notes.ts";
@@ -153,6 +155,7 @@ export function planObject(
     withdrawn: before && kind.withdraws?.(before, after, view),
     growth: growthBetween(pools.ofObject(kind, before), pools.ofObject(kind, after)),
   };
+  if (isMessage(after, JobSchema)) return withVolumesOfRuns(planning, transition, after);
   return isMessage(after, GroupSchema) ? withMembers(planning, transition, after) : transition;
 }
 

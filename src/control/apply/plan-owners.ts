@@ -221,6 +221,16 @@ export function withMembers(planning: Planning, transition: Transition, group: O
   };
 }
 
+/** A run cannot begin while a VM has its volume. So if the apply deletes that VM, it must not wait for the run first. */
+export function withVolumesOfRuns({ leavingVms }: Planning, transition: Transition, job: ObjectOf): Transition {
+  const { project } = job.metadata;
+  const held = leavingVms
+    .filter(({ intent }) => intent.project === project && intent.owner?.kind !== transition.kind)
+    .flatMap(({ intent }) => volumeNamesOf(intent.spec));
+  const needed = volumeNamesOf(vmOf(job.spec)).filter((name) => held.includes(name));
+  return { ...transition, borrowed: needed.map((name) => claimOfVolume(project, name)) };
+}
+
 function wantedByMembers({ view, pools }: Planning, group: ObjectOf<Group>): Amounts {
   const { project } = group.metadata;
   const version = targetOf(group);

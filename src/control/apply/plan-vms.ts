@@ -265,7 +265,7 @@ function planChange(planning: VmPlanning, target: DeclaredObject, vm: Vm, wanted
     endsStopped: declared.stopped,
     held: heldByVm(vm),
     wanted: claimsOf(planning, intent, next),
-    ownNeeds: changed.includes("volumes") ? findOwnNeeds(vm, next) : [],
+    ownNeeds: changed.includes("volumes") ? findOwnNeeds(vm, next, header.restart) : [],
     growth: isSettled ? new Map() : growthBetween(pools.ofStoredVm(intent), pools.ofVm(next)),
     displaced: namesOf(gone),
     giveWay: (need, isWritten) => (giveWay ??= preemptionsOfVm(planning, target, vm, next))(need, isWritten),

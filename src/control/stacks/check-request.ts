@@ -42,7 +42,18 @@ function checkServices(services: readonly StackService[]): void {
   if (services.length > MAXIMUM_SERVICES)
     throw invalid("services", `${services.length} services are too many`, `Use at most ${MAXIMUM_SERVICES}.`);
   const names = new Set<string>();
-  for (const { name, kind, object, program, image, fingerprint, profiles, objects, volumes } of services) {
+  for (const {
+    name,
+    kind,
+    object,
+    program,
+    image,
+    fingerprint,
+    profiles,
+    objects,
+    volumes,
+    writableFiles,
+  } of services) {
     if (!/^[\w.-]{1,256}$/.test(name) || names.has(name))
       throw invalid(
         "services",
@@ -51,6 +62,7 @@ function checkServices(services: readonly StackService[]): void {
       );
     names.add(name);
     checkTexts([kind, object, program, image, fingerprint, ...profiles], "services");
+    checkTexts(writableFiles, "services.writableFiles");
     checkTexts(
       objects.flatMap((each) => [each.kind, each.name]),
       "services.objects",

@@ -11,6 +11,7 @@ import { serviceKind } from "#kinds/declared/network/service.ts";
 import { secretKind } from "#kinds/declared/secret/secret.ts";
 import type { ObjectName } from "#kinds/kind.ts";
 import { SERVICE_LABEL } from "#model/compose-labels.ts";
+import { splitTarget } from "#model/program-names.ts";
 import { comparableName, nameInStackId } from "#model/stack.ts";
 import { FOREIGN_VOLUMES } from "#model/vm/program-data.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
@@ -44,6 +45,10 @@ export function guessServices(view: StoreView, workload: Workload): readonly Sta
         (each) => stackIdOf(view, { ...each, project: workload.project }) === workload.appliedFrom,
       ),
       volumes: mountsOf(workload, program),
+      writableFiles: workload.files
+        .filter(({ readOnly }) => !readOnly)
+        .map(({ path }) => splitTarget(path))
+        .flatMap((file) => ((file.program ?? "") === program ? file.target : [])),
     });
   });
 }

@@ -21,6 +21,7 @@ export interface Workload extends StoredObject {
   readonly id: string;
   readonly labels: Readonly<Record<string, string>>;
   readonly aliases: readonly string[];
+  readonly files: readonly { readonly path: string; readonly readOnly: boolean }[];
   /** The main program comes first, and has no name. */
   readonly programs: readonly { readonly name: string; readonly image: string; readonly volumes: readonly string[] }[];
   /** Returns the objects of the kind `service` that select its VMs. */
@@ -80,15 +81,15 @@ export function findWorkload(view: StoreView, { kind: kindName, project, name }:
     const vm = view.findVm(name, project);
     if (vm === undefined || vm.intent.owner !== undefined || isBeingDeleted(vm.intent)) return undefined;
     const { id, appliedFrom = "", spec } = vm.intent;
-    const { labels, aliases, image, volumes } = spec;
+    const { labels, aliases, files, image, volumes } = spec;
     const programs = [{ name: "", image, volumes }, ...spec.programs];
-    return { ...named, id, appliedFrom, vm, labels, aliases, programs, selectors: () => servicesOf(view, vm) };
+    return { ...named, id, appliedFrom, vm, labels, aliases, files, programs, selectors: () => servicesOf(view, vm) };
   }
   const kind = kindNamed(kindName);
   const object = kind?.vm && view.object(kind, project, name);
   if (kind === undefined || object === undefined) return undefined;
   const vm = vmOf(object.spec);
-  const { aliases = [], image = "", volumes = [], programs = [] } = vm ?? {};
+  const { aliases = [], files = [], image = "", volumes = [], programs = [] } = vm ?? {};
   const labels = labelsOfVms(kind, object);
   return {
     ...named,
@@ -96,6 +97,7 @@ export function findWorkload(view: StoreView, { kind: kindName, project, name }:
     appliedFrom: object.metadata.appliedFrom,
     labels,
     aliases,
+    files,
     programs: [{ name: "", image: image || templateOf(object.spec), volumes }, ...programs],
     selectors: () => servicesOfPinned(view, project, { vm: vm && { ...vm, labels } }),
   };

@@ -101,7 +101,7 @@ export function isWithin(inner: string, outer: string): boolean {
   return `${inner}/`.startsWith(`${outer}/`);
 }
 
-export type MountSettings = Partial<Pick<VmSpecValues, "volumes" | "disks" | "tmpfs" | "programs" | "files">>;
+type MountSettings = Partial<Pick<VmSpecValues, "volumes" | "disks" | "tmpfs" | "programs" | "files">>;
 
 /** The keys are the names of the programs. */
 export function mountsOfPrograms(settings: MountSettings): ReadonlyMap<string, readonly DataMount[]> {

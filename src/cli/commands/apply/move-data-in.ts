@@ -2,7 +2,7 @@
  * Sends the folder in `source` for each volume that has no data yet, and declares the volume with that archive. The cluster
  * decides again when a VM takes the volume, so nothing that this file gets wrong can replace data.
  */
-import { dirname, resolve } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { fromJson, type JsonObject, toJson } from "@bufbuild/protobuf";
 import { ImageFileRole, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { type Volume, VolumeService, type VolumeSpec, VolumeSpecSchema } from "#gen/api/blixard/v1/volume_pb.ts";
@@ -56,6 +56,7 @@ async function withSource(context: CommandContext, table: Table, spec: VolumeSpe
     return spec;
   }
   if (!(await hasFiles(folder))) return spec;
+  await refuseMissingFolders(folder, table);
   const data = await openDataFolder(folder, context.signal);
   const sizeBytes = sizeFor(data, spec);
   await context.printer.note(
@@ -63,6 +64,17 @@ async function withSource(context: CommandContext, table: Table, spec: VolumeSpe
   );
   const archive = verb === "diff" ? "" : await send(context, name, data);
   return { ...spec, sizeBytes, archive };
+}
+
+/** A database would find an empty folder, and begin with no rows. @throws BlixardError FILE_UNUSABLE */
+async function refuseMissingFolders(source: string, { innerFolders = [] }: Table): Promise<void> {
+  for (const { folder, service, path } of innerFolders) {
+    if (await hasFiles(join(source, folder))) continue;
+    const message = `it has nothing in ${folder}, although the image of service ${service} declares ${path} with VOLUME. Docker keeps that data in an anonymous volume`;
+    throw new BlixardError("FILE_UNUSABLE", message, {
+      hint: `\`docker inspect\` shows the folder of that volume under "Mounts". Mount a volume at ${path}, with that folder in its x-blixard.source. If it may begin empty, add "${path}" to the volumes of the service.`,
+    });
+  }
 }
 
 /** Its project may be missing too. */

@@ -1,6 +1,7 @@
 /** Finds the folders in which a service keeps data although its file mounts nothing there. Pure. */
 import { posix } from "node:path";
 import { isWithin, mayHoldData } from "#model/vm/program-data.ts";
+import type { InnerFolder } from "../../file/read-file.ts";
 import { textOf, textsOf, valueAt } from "../read/value.ts";
 import { shortNameOf } from "./names.ts";
 import type { Service } from "./services.ts";
@@ -53,6 +54,21 @@ export function hasMountFor(service: Service, mounts: readonly Mounted[], folder
   return withTmpfs(service, mounts).some(({ kind, path }) =>
     kind === "files" ? folder === path : isWithin(folder, path),
   );
+}
+
+/** Docker gives each of these an anonymous volume, so their data is not in the folder that moves in. */
+export function foldersInsideVolumes(
+  service: Service,
+  mounts: readonly (Mounted & { readonly name?: string })[],
+  declared: readonly string[],
+): readonly InnerFolder[] {
+  const innerFirst = withTmpfs(service, mounts).toSorted((left, right) => right.path.length - left.path.length);
+  return (service.role === "server" ? declared : []).filter(mayHoldData).flatMap((path) => {
+    const around = innerFirst.find((mount) => isWithin(path, mount.path));
+    const volume = mounts.find((mount) => mount === around)?.name;
+    if (around === undefined || volume === undefined || around.path === path) return [];
+    return { volume, folder: posix.relative(around.path, path), service: service.name, path };
+  });
 }
 
 function withTmpfs({ value }: Service, mounts: readonly Mounted[]): readonly Mounted[] {

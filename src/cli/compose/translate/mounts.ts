@@ -1,21 +1,29 @@
 /**
  * Decides what each mount becomes. A wrong guess must never lose data, so a folder is sent as files only if nothing can
  * write to it. Every other folder is a volume, whatever this machine has in it.
+ *
+ * Each boot begins with the files that were sent. Most files without `:ro` are configuration, so refusing them would refuse
+ * most projects. They are mounted read-only instead: a write then fails, and cannot be lost later.
  */
 import { dirname, posix, relative, sep } from "node:path";
 import { EXTENSION, resolvePath } from "../read/shapes.ts";
 import { entriesOf, flagOf, itemsOf, numberOf, type Origin, textOf, type Value, valueAt } from "../read/value.ts";
-import { dataFoldersOf, hasMountFor } from "./image-folders.ts";
+import { dataFoldersOf, foldersInsideVolumes, hasMountFor } from "./image-folders.ts";
 import { findHostPart, inspectPath, type LocalPath } from "./local-paths.ts";
-import { namedVolumeName, pathVolumeName } from "./names.ts";
+import { anonymousVolumeKey, namedVolumeKey, pathVolumeKey } from "./names.ts";
 import type { Service } from "./services.ts";
 import type { Translation } from "./translation.ts";
+import { declareVolumes, type VolumeDraft } from "./volumes.ts";
 
 export type Mount = { readonly path: string; readonly origin: Value } & (
   | { readonly kind: "volume"; readonly name: string }
   | { readonly kind: "files"; readonly source: string; readonly isReadOnly: boolean }
   | { readonly kind: "tmpfs"; readonly options: readonly string[] }
 );
+
+type MountDraft =
+  | Exclude<Mount, { kind: "volume" }>
+  | (Pick<Mount, "path" | "origin"> & { readonly kind: "volume"; readonly volume: VolumeDraft });
 
 /** A service has asked for this mount, or has it from its `owner` through `volumes_from`. */
 interface Request {
@@ -30,12 +38,13 @@ interface Request {
 
 /** No VM can have that many, and the limit bounds what `volumes_from` multiplies. */
 const MAXIMUM_REQUESTS = 100;
-const FIRST_SIZE = "10GiB";
-const LARGEST_SIZE = "1TiB";
 /** The official images only read these folders, and few files say `:ro` for them. */
 const CONFIGURATION_PATH = /^\/(?:docker-entrypoint(?:-initdb)?\.d|etc\/nginx\/(?:conf\.d|templates))(?:\/|$)/;
 const IS_MISSING = "does not exist, so it becomes an empty folder, as in Docker. If it is a file, create it first.";
-const DATA_FILE = /\.(?:db|sqlite3?|duckdb|rdb|aof)$|acme\.json$/i;
+const DATA_FILE =
+  /\.(?:db|sqlite3?|duckdb|rdb|aof|log)$|acme\.json$|(?:^|[\\/._-])(?:db|database|data|state|store)\.(?:json|jsonl|ya?ml|xml|csv|txt)$/i;
+/** Nothing writes to a script, but many commands begin with `chmod +x`, which fails if it is read-only. */
+const SCRIPT = /\.(?:ba)?sh$/;
 
 /** Also declares the volumes. */
 export function planMounts(
@@ -48,22 +57,34 @@ export function planMounts(
   const requests = [...owners].flatMap(([service, own]) => requestsOf(translation, service, own));
   const binds = requests.filter(({ value }) => textOf(value, "type") === "bind");
   const planned = [
-    ...requests.flatMap((request) => planOther(translation, request)),
+    ...requests.flatMap((request) => planOther(translation, request, images)),
     ...planBinds(
       translation,
       binds.filter((request) => !isOfHost(translation, request)),
     ),
   ];
   const byService = Map.groupBy(planned, ([service]) => service);
-  return withImageFolders(
+  const drafts = withImageFolders(
     translation,
     images,
     new Map(owners.entries().map(([service, own]) => [service, [...own.keys()]])),
     new Map(services.map((service) => [service, byService.get(service)?.map(([, mount]) => mount) ?? []])),
   );
+  const volumes = [...drafts.values()].flat().flatMap((mount) => (mount.kind === "volume" ? mount.volume : []));
+  const names = declareVolumes(translation, volumes);
+  const named = (mount: MountDraft): Mount =>
+    mount.kind === "volume"
+      ? { kind: "volume", name: names.get(mount.volume.key) ?? "", path: mount.path, origin: mount.origin }
+      : mount;
+  const mounts = new Map(drafts.entries().map(([service, own]) => [service, own.map(named)]));
+  for (const [service, own] of mounts) {
+    const declared = translation.options.imageVolumes?.get(images.get(service) ?? "") ?? [];
+    translation.innerFolders.push(...foldersInsideVolumes(service, own, declared));
+  }
+  return mounts;
 }
 
-type Planned = readonly [Service, Mount];
+type Planned = readonly [Service, MountDraft];
 
 /** Returns the service and those from which it has volumes, each with whether it gets them read-only. */
 function ownersOf(
@@ -116,7 +137,11 @@ function isOfHost({ report }: Translation, { value, path }: Request): boolean {
   return part !== undefined;
 }
 
-function planOther(translation: Translation, request: Request): readonly Planned[] {
+function planOther(
+  translation: Translation,
+  request: Request,
+  images: ReadonlyMap<Service, string>,
+): readonly Planned[] {
   const { service, owner, value, path, isReadOnly } = request;
   const [type, source] = [textOf(value, "type"), textOf(value, "source")];
   if (type === "bind") return [];
@@ -131,57 +156,48 @@ function planOther(translation: Translation, request: Request): readonly Planned
   }
   if (type !== "volume")
     return translation.report.refuse(value, `a VM has no mounts of the type ${type}. Use a volume or a folder.`) ?? [];
-  const name =
-    source === "" ? declareAnonymous(translation, owner, path, value) : declareNamed(translation, request, source);
-  return name === undefined ? [] : [mountVolume(translation, request, name)];
+  const volume =
+    source === ""
+      ? draftAnonymous(translation, owner, { path, origin: value, images })
+      : draftNamed(translation, request, source);
+  return volume === undefined ? [] : [mountVolume(translation, request, volume)];
 }
 
-function mountVolume({ report }: Translation, { service, value, path, isReadOnly }: Request, name: string): Planned {
+function mountVolume(
+  { report }: Translation,
+  { service, value, path, isReadOnly }: Request,
+  volume: VolumeDraft,
+): Planned {
   if (isReadOnly) report.note(value, "the volume is writable here, because a VM mounts no volume read-only");
-  return [service, { kind: "volume", name, path, origin: value }];
+  return [service, { kind: "volume", volume, path, origin: value }];
 }
 
-interface VolumeDraft {
-  readonly name: string;
-  readonly identity: string;
-  readonly origin: Origin;
-  /** A service that mounts it. */
-  readonly service: Service;
-  /** The absolute path of the data that moves in. */
-  readonly source?: string | undefined;
-  readonly settings?: Value | undefined;
+function draftAnonymous(
+  { prefix }: Translation,
+  service: Service,
+  { path, origin, images }: Pick<Mount, "path" | "origin"> & { readonly images: ReadonlyMap<Service, string> },
+): VolumeDraft {
+  const { name } = service;
+  const last = posix.basename(path);
+  return {
+    key: anonymousVolumeKey(prefix, name, path),
+    wordings: [last === name ? `${name} data` : `${name} ${last}`],
+    owner: { service: name, image: images.get(service) ?? "", path },
+    identity: `${name}:${path}`,
+    origin,
+    service,
+  };
 }
 
-function declareVolume(
-  translation: Translation,
-  { name, identity, origin, service, source, settings }: VolumeDraft,
-): string {
-  const table = translation.declare("volume", name, origin, identity);
-  const chosen =
-    valueAt(settings, "copies") ?? valueAt(service.settings, "copies") ?? valueAt(translation.settings, "copies");
-  table.set("size", FIRST_SIZE);
-  table.set("max_size", LARGEST_SIZE);
-  if (chosen !== undefined || !table.has("copies")) {
-    table.set("copies", numberOf(chosen) ?? 2, chosen);
-    table.set("min_copies", numberOf(chosen) ?? 1, chosen);
-  }
-  table.set("source", source && translation.pathOf(source));
-  translation.passOn("volume", table, entriesOf(settings));
-  return name;
-}
-
-function declareAnonymous(translation: Translation, service: Service, path: string, origin: Origin): string {
-  const identity = `${service.name}:${path}`;
-  return declareVolume(translation, { name: pathVolumeName(translation.prefix, identity), identity, origin, service });
-}
-
-function declareNamed(translation: Translation, { service, value }: Request, key: string): string | undefined {
+function draftNamed(translation: Translation, { service, value }: Request, key: string): VolumeDraft | undefined {
   const { project, report, prefix } = translation;
   const volume = valueAt(project.root, "volumes", key);
   if (volume === undefined)
     return report.refuse(value, `there is no volume "${key}". Add it to the top-level "volumes".`);
   const external = externalNameOf(volume, key);
-  if (external !== undefined) return namedVolumeName("", external);
+  const common = { origin: volume, service };
+  if (external !== undefined)
+    return { ...common, key: namedVolumeKey("", external), wordings: [], identity: undefined };
   const option = (name: string): string => textOf(volume, "driver_opts", name);
   const isFolder = option("o")
     .split(",")
@@ -191,10 +207,14 @@ function declareNamed(translation: Translation, { service, value }: Request, key
     report.refuse(volume, `the cluster stores volumes itself, and mounts no other file systems. ${advice}`);
   }
   const given = textOf(volume, "name");
-  const name = given === "" ? namedVolumeName(prefix, key) : namedVolumeName("", given);
+  // Other projects find a volume with a `name` by that alone.
+  const naming =
+    given === ""
+      ? { key: namedVolumeKey(prefix, key), wordings: [key] }
+      : { key: namedVolumeKey("", given), wordings: [] };
   const source = isFolder ? resolvePath(option("device"), project) : undefined;
   const settings = valueAt(volume, EXTENSION);
-  return declareVolume(translation, { name, identity: given || volume.key, origin: volume, service, source, settings });
+  return { ...common, ...naming, identity: given || volume.key, source, settings };
 }
 
 /** Undefined: the file itself declares the volume, the network or the secret. */
@@ -230,10 +250,12 @@ function planBinds(translation: Translation, requests: readonly Request[]): read
         .filter(({ service, path }) => !users.has(service) && !taken.has(`${service.name} ${path}`))
         .map((request) => [request.service, request]),
     );
-    const name = declareFolder(translation, data, source, kind);
+    const volume = draftFolder(translation, data, source, kind);
     return [
       ...files.flatMap(asFiles),
-      ...[...data, ...implied.values()].map((each) => mountVolume(translation, each, name)),
+      ...[...data, ...implied.values()].map((each) =>
+        mountVolume(translation, each, { ...volume, service: each.service, origin: each.value }),
+      ),
     ];
   });
 }
@@ -251,32 +273,36 @@ function throughOuterFolders(inner: string, bySource: ReadonlyMap<string, readon
 }
 
 /** @param requests mount the same folder */
-function declareFolder(
+function draftFolder(
   translation: Translation,
   requests: readonly Request[],
   source: string,
   kind: LocalPath,
-): string {
+): Omit<VolumeDraft, "service" | "origin"> {
+  const { report, prefix } = translation;
   const shown = translation.pathOf(source);
-  // The name must be the same in every checkout, so a place outside of the project counts as the file has written it.
-  const written = textOf(requests[0]?.value, "written");
+  // The key must be the same in every checkout, so a place outside of the project counts as the file has written it.
   const isInside = /^\.(?:\/|$)/.test(shown);
-  const name = pathVolumeName(translation.prefix, isInside ? shown : posix.normalize(`${written}/`));
-  for (const { service, value } of requests)
-    declareVolume(translation, { name, identity: source, origin: value, service, source });
+  const place = isInside ? shown : posix.normalize(`${textOf(requests[0]?.value, "written")}/`);
+  const parts = place.split("/").filter((part) => /[a-z0-9]/i.test(part));
+  const last = parts.at(-1) ?? "files";
+  const wordings = [last, parts.length > 1 ? parts.slice(-2).join(" ") : `${last} dir`];
+  const draft = { key: pathVolumeKey(prefix, place), wordings, identity: source, source };
   const { value, path } = requests.find(mayWrite) ?? requests[0] ?? {};
-  if (value === undefined || path === undefined || requests.some(({ choice }) => choice === "volume")) return name;
-  if (kind === "folder") {
-    const effect = `It moves into the volume ${name} once, and later changes here do not follow.`;
-    const advice = `For code or configuration, add :ro, or set \`x-blixard.mounts: { ${path}: files }\`. For data, set \`volume\` there.`;
-    translation.report.note(value, `${shown} counts as data. ${effect} ${advice}`);
-  }
-  if (kind === "missing" && posix.extname(path) !== "") translation.report.note(value, `${shown} ${IS_MISSING}`);
-  return name;
+  if (value === undefined || path === undefined || requests.some(({ choice }) => choice === "volume")) return draft;
+  if (kind === "missing" && posix.extname(path) !== "") report.note(value, `${shown} ${IS_MISSING}`);
+  if (kind !== "folder") return draft;
+  const advice = `For code or configuration, add :ro, or set \`x-blixard.mounts: { ${path}: files }\`. For data, set \`volume\` there.`;
+  const explain = (name: string): void =>
+    report.note(
+      value,
+      `${shown} counts as data. It moves into the volume ${name} once, and later changes here do not follow. ${advice}`,
+    );
+  return { ...draft, explain };
 }
 
 function planFiles(translation: Translation, request: Request, source: string, kind: LocalPath): readonly Planned[] {
-  const { service, value: origin, path, isReadOnly, choice } = request;
+  const { service, value: origin, path, isReadOnly } = request;
   const { report } = translation;
   const shown = translation.pathOf(source);
   if (kind === "special")
@@ -285,12 +311,27 @@ function planFiles(translation: Translation, request: Request, source: string, k
     report.note(origin, `${shown} ${IS_MISSING}`);
     return [[service, { kind: "tmpfs", path, origin, options: isReadOnly ? ["ro"] : [] }]];
   }
-  if (kind === "file" && mayWrite(request)) {
-    const loss = `what the program writes to ${shown} would be lost at its next start`;
-    const advice = `For data, mount its folder. Otherwise, add :ro, or set \`x-blixard.mounts: { ${path}: files }\`.`;
-    report[DATA_FILE.test(source) || choice === "volume" ? "refuse" : "note"](origin, `${loss}. ${advice}`);
+  const isSealed = kind === "file" && mayWrite(request) && sealFile(translation, request, shown);
+  return [[service, { kind: "files", path, origin, source: shown, isReadOnly: isReadOnly || isSealed }]];
+}
+
+/** Returns whether a file that Docker would let the program write becomes read-only. */
+function sealFile(translation: Translation, { service, value, path, choice }: Request, shown: string): boolean {
+  const { report, options } = translation;
+  const discard = `\`x-blixard.mounts: { ${path}: files }\``;
+  const loss = `what the program writes to ${shown} would be lost at its next start. For data, mount its folder. Otherwise, add :ro, or set ${discard}.`;
+  if (DATA_FILE.test(shown) || choice === "volume") return report.refuse(value, loss) ?? false;
+  if (SCRIPT.test(shown)) return false;
+  // Changing the mount would restart the service.
+  if (
+    options.stack?.services.some(({ name, writableFiles }) => name === service.name && writableFiles.includes(path))
+  ) {
+    translation.writableFiles.getOrInsert(service.name, []).push(path);
+    return report.warn(value, loss) ?? false;
   }
-  return [[service, { kind: "files", path, origin, source: shown, isReadOnly }]];
+  const advice = `To keep them, mount its folder. To allow changes that last until the next start, set ${discard}.`;
+  report.note(value, `${shown} is read-only here, because the program's changes would be lost. ${advice}`);
+  return true;
 }
 
 /**
@@ -301,8 +342,8 @@ function withImageFolders(
   translation: Translation,
   images: ReadonlyMap<Service, string>,
   owners: ReadonlyMap<Service, readonly Service[]>,
-  asked: ReadonlyMap<Service, readonly Mount[]>,
-): ReadonlyMap<Service, readonly Mount[]> {
+  asked: ReadonlyMap<Service, readonly MountDraft[]>,
+): ReadonlyMap<Service, readonly MountDraft[]> {
   const lenders = new Set(owners.values().flatMap((each) => each.slice(1)));
   const foldersOf = (service: Service): readonly string[] => {
     // As with `docker compose run`, each run of a job begins with the files of its image.
@@ -317,9 +358,15 @@ function withImageFolders(
         const origin = valueAt(owner.value, "image") ?? valueAt(owner.value, "build") ?? owner.value;
         for (const path of foldersOf(owner)) {
           if (hasMountFor(service, mounts, path)) continue;
-          const advice = "If nothing there must be kept, put the folder under tmpfs.";
-          translation.report.note(origin, `the image keeps data in ${path}, so that gets a volume. ${advice}`);
-          mounts.push({ kind: "volume", name: declareAnonymous(translation, owner, path, origin), path, origin });
+          const advice =
+            "To move Docker's data in, mount a volume with `x-blixard.source` there. If nothing there must be kept, put the folder under tmpfs.";
+          const explain = (name: string): void =>
+            translation.report.note(
+              origin,
+              `the image keeps data in ${path}, so that gets the volume ${name}. ${advice}`,
+            );
+          const volume = { ...draftAnonymous(translation, owner, { path, origin, images }), explain };
+          mounts.push({ kind: "volume", volume, path, origin });
         }
       }
       return [service, mounts];

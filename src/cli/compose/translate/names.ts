@@ -1,6 +1,6 @@
 /**
- * As in Compose, names begin with that of the Compose project, so that two files can both have a `db`. A name depends
- * only on what it names: another one would mean another, empty volume. Pure.
+ * As in Compose, names begin with that of the Compose project, so that two files can both have a `db`. The key of a
+ * volume must never change, because another one would mean another, empty volume. Pure.
  */
 import { hash } from "node:crypto";
 import { MAXIMUM_OWNER_NAME_LENGTH } from "#kinds/vm-settings.ts";
@@ -10,6 +10,7 @@ import { isDiskName } from "#model/vm/vm-disk.ts";
 const MAXIMUM_PREFIX_LENGTH = 24;
 const MAXIMUM_VOLUME_LENGTH = 20;
 const MAXIMUM_PROGRAM_LENGTH = 32;
+const SHORTEST_PREFIX_LENGTH = 4;
 const HASH_LENGTH = 5;
 
 /** Returns lower-case letters, digits and `-`, with a letter at the beginning. */
@@ -44,15 +45,28 @@ export function programName(service: string): string {
 }
 
 /** @param prefix is empty for a volume whose name the file gives */
-export function namedVolumeName(prefix: string, name: string): string {
+export function namedVolumeKey(prefix: string, name: string): string {
   const whole = slugOf(`${prefix}-${name}`);
   return isDiskName(whole) ? whole : withHash(slugOf(name), `${prefix} ${name}`, MAXIMUM_VOLUME_LENGTH);
 }
 
 /** The hash keeps `./data` apart from the volume `data`, and from `./other/data`. */
-export function pathVolumeName(prefix: string, path: string): string {
+export function pathVolumeKey(prefix: string, path: string): string {
   const last = path.split("/").findLast((part) => /[a-z0-9]/i.test(part)) ?? prefix;
   return withHash(slugOf(last), `${prefix} path ${path}`, MAXIMUM_VOLUME_LENGTH);
+}
+
+export function anonymousVolumeKey(prefix: string, service: string, path: string): string {
+  return pathVolumeKey(prefix, `${service}:${path}`);
+}
+
+/** If it is too long, the prefix gets shorter first, and then the last words are left out. */
+export function readableVolumeName(prefix: string, wording: string, suffix = ""): string {
+  const room = MAXIMUM_VOLUME_LENGTH - suffix.length;
+  const words = wording.toLowerCase().match(/[a-z0-9]+/g) ?? ["data"];
+  const head = prefix.slice(0, Math.max(SHORTEST_PREFIX_LENGTH, room - words.join("-").length - 1)).replace(/-$/, "");
+  while (words.length > 1 && [head, ...words].join("-").length > room) words.pop();
+  return `${[head, ...words].join("-").slice(0, room)}${suffix}`;
 }
 
 /** `postgres` for `docker.io/library/postgres:17` */

@@ -33,6 +33,7 @@ export function stackServicesOf(
             ? { source: sourceOf(translation, mount.origin), path: mount.path, name: mount.name }
             : [],
         ),
+        writableFiles: translation.writableFiles.get(service.name) ?? [],
         targetPorts: ports
           .filter((port) => port.service === service)
           .map((port) => `${port.guestPort}/${port.protocol}`),

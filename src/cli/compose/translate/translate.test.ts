@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { keyOfVolume } from "#model/compose-labels.ts";
 import { convertProject, problemsOfProject } from "#test/support/compose-project.ts";
 
 /** Each line is a service in YAML's flow style. */
@@ -121,15 +122,28 @@ test("a folder is sent as files only if nothing can write to it, whatever this m
   assert.deepEqual([volume?.["source"], other], ["./data", undefined]);
   assert.deepEqual(used.table("vm", "shop-db")["volumes"], [`${String(volume?.["name"])}:/data`]);
   assert.deepEqual(used.table("vm", "shop-db")["files"], ["./init:/docker-entrypoint-initdb.d"]);
-  assert.deepEqual(used.table("group", "shop-web")["files"], ["./html:/html:ro", "./src:/src", "./web.conf:/web.conf"]);
+  assert.deepEqual(used.table("group", "shop-web")["files"], [
+    "./html:/html:ro",
+    "./src:/src",
+    "./web.conf:/web.conf:ro",
+  ]);
   assert.match(used.notes, /\.\/data counts as data.*x-blixard.mounts: \{ \/data: files \}/);
-  assert.match(used.notes, /writes to \.\/web.conf would be lost/);
-  assert.match(
-    problemsOfProject(services("a: { image: a, volumes: [./a.sqlite:/a.sqlite] }"), {
-      files: { "a.sqlite": "" },
-    }).join(),
-    /mount its folder/,
-  );
+});
+
+test("no write to a mounted file is lost: it fails, the file is refused, or the user has accepted the loss", () => {
+  const mounting = (name: string, more = ""): string => services(`a: { image: a, volumes: [./${name}:/file]${more} }`);
+  const convert = (name: string, more = "") => convertProject(mounting(name, more), { files: { [name]: "" } });
+  const filesOf = (name: string, more = "") => convert(name, more).table("group", "shop-a")["files"];
+  for (const name of ["nginx.conf", "config.json", "metadata.json", "counter"])
+    assert.deepEqual(filesOf(name), [`./${name}:/file:ro`]);
+  assert.match(convert("counter").notes, /counter is read-only here.*mounts: \{ \/file: files \}/);
+  assert.deepEqual(filesOf("start.sh"), ["./start.sh:/file"]);
+  assert.deepEqual(filesOf("db.json", ", x-blixard: { mounts: { /file: files } }"), ["./db.json:/file"]);
+  for (const name of ["a.sqlite", "db.json", "app-state.yml", "app.log"])
+    assert.match(
+      problemsOfProject(mounting(name), { files: { [name]: "" } }).join(),
+      /would be lost.*mount its folder/,
+    );
 });
 
 test("a service reads what another one writes into a folder inside of its own mount", () => {
@@ -150,7 +164,7 @@ test("a database keeps its data without a volume in the file, unless that is in 
       "cache: { image: redis }",
     ),
   );
-  assert.match(String(project.table("vm", "shop-db")["volumes"]), /^mysql-\w{5}:\/var\/lib\/mysql$/);
+  assert.deepEqual(project.table("vm", "shop-db")["volumes"], ["shop-db-mysql:/var/lib/mysql"]);
   assert.deepEqual(namesOf(project.all("group")), ["shop-test", "shop-cache"]);
 });
 
@@ -184,7 +198,7 @@ test("each folder that an image declares gets a volume, unless the file says wha
 test("volumes_from also shares the folders that an image declares", () => {
   const text = services("web: { image: a }", "proxy: { image: b, volumes_from: [web] }");
   const { volumes, programs } = convertProject(text, { imageVolumes: { "shop-a": ["/html"] } }).table("vm", "shop-web");
-  assert.match(String(volumes), /^html-\w{5}:\/html$/);
+  assert.deepEqual(volumes, ["shop-web-html:/html"]);
   assert.deepEqual(programs, { proxy: { image: "shop-b", volumes } });
 });
 
@@ -198,11 +212,16 @@ test("a file of the host's system is left out where the guest has its own, and r
   );
 });
 
-test("the names of volumes never change, and differ between projects", () => {
+test("the keys of volumes never change, their names can be read, and both differ between projects", () => {
   const text = `${services("db: { image: db, volumes: [postgres_data_of_orders:/a, ./data:/b, data:/c, /d] }")}volumes: { postgres_data_of_orders: , data: }`;
-  const [shop, blog] = [text, `name: blog\n${text}`].map((each) => namesOf(convertProject(each).all("volume")));
-  assert.deepEqual(shop, ["postgres-data-tbpbr", "shop-data", "d-l016t", "data-j02bn"]);
-  assert.equal(new Set([shop, blog].flat()).size, 8);
+  const [shop = [], blog = []] = [text, `name: blog\n${text}`].map((each) => convertProject(each).all("volume"));
+  const keysOf = (tables: typeof shop) =>
+    tables.map(({ name, labels }) =>
+      keyOfVolume({ name: String(name), labels: Object(labels) as Record<string, string> }),
+    );
+  assert.deepEqual(keysOf(shop), ["postgres-data-tbpbr", "shop-data", "d-l016t", "data-j02bn"]);
+  assert.deepEqual(namesOf(shop), ["shop-postgres-data", "shop-data", "shop-db-d", "shop-data-dir"]);
+  for (const listOf of [keysOf, namesOf]) assert.equal(new Set([shop, blog].flatMap(listOf)).size, 8);
   assert.match(
     problemsOfProject(services("a_b: { image: a }", "a-b: { image: a }")).join(),
     /named shop-a-b, like that of services.a_b/,

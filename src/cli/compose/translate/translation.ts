@@ -10,6 +10,8 @@ import { type Part, plain, type Text } from "../read/text.ts";
 import { entriesOf, type Origin, type Report, textOf, type Value, valueAt } from "../read/value.ts";
 import { prefixOf } from "./names.ts";
 import { type Item, Table } from "./tables.ts";
+import type { InnerFolder } from "../../file/read-file.ts";
+import type { StoredVolume } from "./volume-names.ts";
 
 export interface TranslationOptions {
   /** The TOML is for people, so it can name only variables that exist. */
@@ -22,6 +24,8 @@ export interface TranslationOptions {
   readonly keptGroups?: ReadonlySet<string> | undefined;
   /** The cluster has this stack of the project now. */
   readonly stack?: Stack | undefined;
+  /** Its project has these volumes. */
+  readonly volumes?: readonly Omit<StoredVolume, "isOfStack">[] | undefined;
   /** See `ListStacksResponse.substitutes`. */
   readonly substitutes?: Readonly<Record<string, string>> | undefined;
 }
@@ -45,6 +49,9 @@ export class Translation {
   /** See `ListStacksRequest.addresses`. */
   readonly addresses = new Set<string>();
   readonly #objects = new Map<string, Map<string, ObjectOfService>>();
+  readonly innerFolders: InnerFolder[] = [];
+  /** See `StackService.writableFiles`. The keys are the names of services. */
+  readonly writableFiles = new Map<string, string[]>();
   readonly #tables = new Map<string, { readonly kind: string; readonly identity: string; readonly table: Table }>();
 
   constructor(project: Project, report: Report, options: TranslationOptions) {
