@@ -76,7 +76,7 @@ export async function startGuardian(options: GuardianOptions): Promise<Guardian>
   // Records of a guardian that died, or of another folder.
   await removeGuardianState(stateDir);
   await claimFolder(stateDir);
-  const log = createOwnLog(join(stateDir, "guardian.log"));
+  const { log, flushed } = createOwnLog(join(stateDir, "guardian.log"));
   const tasks = createTasks({ now: Date.now, log: (_, message, { vmId }, error) => log(message, { vmId }, error) });
   const orphans = await sweepOrphans(stateDir);
   const records = await loadRecords(stateDir, bootId);
@@ -150,6 +150,7 @@ export async function startGuardian(options: GuardianOptions): Promise<Guardian>
     witness.close();
     await removeGuardianState(stateDir);
     await server.close();
+    await flushed();
     await lock.release();
     resolveEnded();
   }

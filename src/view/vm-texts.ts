@@ -64,6 +64,8 @@ export function stateReason({ status }: Vm): string {
 
 const moveCauses: Readonly<Record<string, string>> = {
   requested: "on request",
+  drive_failed: "whose drive failed",
+  disks_damaged: "where its disks were damaged",
   drained: "which was drained",
   only_server: "to the only server",
   older_disks: "back to older disks",
@@ -75,7 +77,8 @@ export function moveText({ lastMove, status }: Vm): string {
   const trace = lastMove.trace === undefined ? "" : `, trace ${lastMove.trace.traceId}`;
   const pause =
     status?.migrationPause === undefined ? "" : `, halted for ${shortDuration(durationMs(status.migrationPause))}`;
-  return `from ${lastMove.fromNodeId}, ${why}, ${timestampText(lastMove.time)}${pause}${trace}`;
+  const error = lastMove.error === undefined ? "" : ` (${lastMove.error})`;
+  return `from ${lastMove.fromNodeId}, ${why}${error}, ${timestampText(lastMove.time)}${pause}${trace}`;
 }
 
 /** `web passes; api fails since 2026-01-01T12:00:00.000Z: status 503` */

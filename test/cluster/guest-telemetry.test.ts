@@ -113,6 +113,9 @@ test("a span whose write waits for the copy of its disk says so, with a link to 
 
 test("a span in which the host's disk is full says so, with a link to the fault", async () => {
   using _ = second.watch.expectError(/the host cannot write disk \S+ of VM web/);
+  // A complete copy would take over.
+  await first.json(["node", "drain", "node-1"]);
+  await waitFor("the end of the copy", async () => (await readVm()).diskCopy?.state !== "complete");
   const filler = join(disksOfSecond(), "filler");
   await assert.rejects(writeFile(filler, Buffer.alloc(256 * 2 ** 20)), { code: "ENOSPC" });
   await run(PROGRAM, "3", "sleep 1; dd if=/dev/urandom of=/dev/sda bs=1M count=2 conv=fsync");
@@ -120,6 +123,8 @@ test("a span in which the host's disk is full says so, with a link to the fault"
   await rm(filler);
   await spanOf("3", /^halted/);
   assert.match(await causeOf("3", "halted \\d+ m?s: the disk of node-2 was full"), /vm\.await_disk[^]*No space left/);
+  await first.json(["node", "uncordon", "node-1"]);
+  await waitFor("the next copy", async () => (await readVm()).diskCopy?.state === "complete");
 });
 
 test("a restart of the daemon ends a command with an error, and keeps the program's instance and the usage", async () => {

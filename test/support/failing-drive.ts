@@ -29,18 +29,18 @@ export interface FailingDrive extends AsyncDisposable {
 interface FailingDriveOptions {
   /** Commands begin with this, such as `MachineNetwork.prefix`. Default: the mount belongs to this process's namespace. */
   readonly prefix?: readonly string[];
-  /** The file below it is sparse. Default: 1 GiB. */
+  /** The file below it is sparse. Default: 16 GiB, because a node reserves some for itself. */
   readonly sizeBytes?: number;
 }
 
 /** Node.js has no `ioctl`, and every Debian has Perl. These are EXT4_IOC_SHUTDOWN and EXT4_GOING_FLAGS_NOLOGFLUSH. */
 const SHUT_DOWN = `open(F, "<", $ARGV[0]) or die $!; $flags = pack("L", 2); ioctl(F, 0x8004587D, $flags) or die $!`;
 /** Large pieces come first, because they are quick. */
-const FILL = `for size in 256M 16M 1M 64K 4K; do while fallocate -l $size "$(mktemp -p "$0")"; do :; done; done 2>/dev/null`;
+const FILL = `for size in 4G 256M 16M 1M 64K 4K; do while fallocate -l $size "$(mktemp -p "$0")"; do :; done; done 2>/dev/null`;
 
 /** Dispose of it before you end the processes that use it, because none can end while it hangs. */
 export async function mountFailingDrive(path: string, options: FailingDriveOptions = {}): Promise<FailingDrive> {
-  const { prefix = [], sizeBytes = 2 ** 30 } = options;
+  const { prefix = [], sizeBytes = 16 * 2 ** 30 } = options;
   const folder = await mkdtemp(join(tmpdir(), "blixard-drive-"));
   const device = join(folder, "drive.img");
   const ballast = join(path, ".ballast");
@@ -71,7 +71,7 @@ export async function mountFailingDrive(path: string, options: FailingDriveOptio
 
   await writeFile(device, "");
   await truncate(device, sizeBytes);
-  await run("mkfs.ext4", "-q", "-m", "0", "-E", "nodiscard,lazy_journal_init", device);
+  await run("mkfs.ext4", "-q", "-m", "0", "-N", "20000", "-E", "nodiscard,lazy_journal_init", device);
   await mkdir(path, { recursive: true });
   await mount();
   await run("rmdir", join(path, "lost+found"));

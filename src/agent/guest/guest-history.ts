@@ -94,5 +94,5 @@ export function reasonOfMove({ reason, fromNodeId, toNodeId }: VmMigration): str
 }
 
 export function reasonOfFault({ reason, disk }: DiskFault, nodeId: string): string {
-  return reason === "disk_full" ? `the disk of ${nodeId} was full` : `${nodeId} could not write disk ${disk}`;
+  return reason === "disk_full" ? `the disk of ${nodeId} was full` : `${nodeId} could not use disk ${disk}`;
 }

@@ -6,10 +6,10 @@
 import type { Clock } from "#base/clock.ts";
 import { hasSameContent } from "#base/same-content.ts";
 import { atMost, unlessAborted } from "#base/waiting.ts";
-import { describeDriveFault, type DriveFault } from "#model/cluster/drive-fault.ts";
+import { describeDriveFault, type DriveFault, HANG_SECONDS } from "#model/cluster/drive-fault.ts";
 import type { DriveError, Runtime } from "#runtime/runtime.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import { faultOf, guestFailed, HANG_SECONDS, probeEnded, probeHangs, wellDrive } from "./judge-drive.ts";
+import { faultOf, guestFailed, probeEnded, probeHangs, wellDrive } from "./judge-drive.ts";
 
 export interface DriveWatch {
   /** Undefined: the drive is well. */

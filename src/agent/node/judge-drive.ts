@@ -7,13 +7,11 @@
  * doubles each time. A full drive needs none, because it is well as soon as it has room.
  */
 import { backoffMs } from "#base/waiting.ts";
-import type { DriveFault } from "#model/cluster/drive-fault.ts";
+import { type DriveFault, HANG_SECONDS } from "#model/cluster/drive-fault.ts";
 import type { DriveError } from "#runtime/runtime.ts";
 
-/** A busy drive can take seconds for a sync, and a false verdict costs a boot of each VM with two copies. */
-export const HANG_SECONDS = 10;
 const SLOW = { seconds: 2, probes: 3 };
-export const PROBATION = { initialMs: 60_000, maximumMs: 240_000 };
+const PROBATION = { initialMs: 60_000, maximumMs: 240_000 };
 /** A drive that has had no fault for this long gets the shortest probation again. */
 const FORGIVEN_MS = 3_600_000;
 

@@ -106,9 +106,6 @@ export function machineReported(
   }
 }
 
-export const FROZEN_WARNING =
-  "the guest is frozen until its node knows that no other node takes it over; check the node of its copy, and the servers";
-
 /** A guest that boots gets its whole time again. */
 function machineFroze(observed: VmObservation, isFrozen: boolean, now: Moment): VmObservation {
   const { machine } = observed;
@@ -206,7 +203,7 @@ export function machinePaused(observed: VmObservation, timeMs: number): VmObserv
     : paused;
 }
 
-/** The host cannot write to one of the disks. The hypervisor halts the guest, so that no data is lost. */
+/** The host cannot use one of the disks. The hypervisor halts the guest, so that no data is lost. */
 export function machineBlocked(observed: VmObservation, fault: DiskFault, timeMs: number): VmObservation {
   const { machine } = observed;
   if (machine === undefined) return observed;
@@ -215,7 +212,7 @@ export function machineBlocked(observed: VmObservation, fault: DiskFault, timeMs
   const what =
     fault.reason === "disk_full"
       ? `the host has no space left for disk ${fault.disk}; the guest continues by itself when there is room`
-      : `the host cannot write disk ${fault.disk} (${fault.message}); the guest continues by itself when it can`;
+      : `the host cannot ${fault.isRead === true ? "read" : "write"} disk ${fault.disk} (${fault.message}); the guest continues by itself when it can`;
   return enterState(blocked, "paused", fault.reason, what, timeMs);
 }
 

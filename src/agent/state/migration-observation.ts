@@ -1,7 +1,7 @@
 /** Updates the state of a VM while its guest migrates from or to this node. Pure. */
 import type { Moment } from "#base/clock.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
-import { GUEST_ARRIVED, GUEST_SENT, MIGRATION_FAILED } from "#model/vm/vm-migration.ts";
+import { GUEST_ARRIVED, GUEST_ARRIVING, GUEST_SENT, MIGRATION_FAILED } from "#model/vm/vm-migration.ts";
 import { acknowledge, enterState, type NewMachine, type VmObservation } from "./vm-observation.ts";
 
 export function migrationBegan(observed: VmObservation, assignment: VmAssignment, nowMs: number): VmObservation {
@@ -50,7 +50,7 @@ export function machineArriving(
 ): VmObservation {
   const message = `arriving from ${assignment.migration?.fromNodeId}`;
   return {
-    ...enterState(acknowledge(observed, assignment), "migrating", "guest_arriving", message, nowMs),
+    ...enterState(acknowledge(observed, assignment), "migrating", GUEST_ARRIVING, message, nowMs),
     observedRestartGeneration: assignment.restartGeneration,
     // The operations are complete: the guest runs on its old node.
     settledGeneration: assignment.generation,

@@ -207,9 +207,9 @@ function planReceiver(assignment: VmAssignment, observed: VmObservation, nowMs: 
 
 function planLeaving(assignment: VmAssignment, observed: VmObservation): VmStep {
   const { machine } = observed;
-  // A frozen guest may have a successor already, so it must not run to shut down.
-  if (machine !== undefined)
-    return { kind: "stop", purpose: "delete", force: assignment.force || machine.isFrozen === true };
+  // A frozen guest may have a successor already, so it must not run to shut down. A blocked one cannot.
+  const cannotShutDown = machine?.isFrozen === true || machine?.phase === "blocked";
+  if (machine !== undefined) return { kind: "stop", purpose: "delete", force: assignment.force || cannotShutDown };
   if (observed.removed) return { kind: "none", reason: "removed, waits for the control plane to forget it" };
   return { kind: "remove" };
 }

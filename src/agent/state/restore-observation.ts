@@ -8,9 +8,8 @@ import { defaultRestartLimits } from "#model/vm/restart-policy.ts";
 import { isOutdated } from "#model/vm/vm-placement.ts";
 import { mayHaveMachine } from "#model/vm/vm-transitions.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
-import { DRAINING, type VmAssignment, type VmState, type VmStatus } from "#model/vm/vm.ts";
+import { DRAINING, FROZEN_WARNING, type VmAssignment, type VmState, type VmStatus } from "#model/vm/vm.ts";
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
-import { FROZEN_WARNING } from "./machine-observation.ts";
 import { endedAt, guestEnded } from "./guest-end.ts";
 import { machineResumed } from "./machine-observation.ts";
 import {

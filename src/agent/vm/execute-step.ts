@@ -32,7 +32,8 @@ import {
   stopMachine,
   suspendMachine,
 } from "./step-effects.ts";
-import { copyUnusable } from "#disks/node/copy-observation.ts";
+import { OwnDisksError } from "#disks/node/check-own-disks.ts";
+import { copyUnusable, ownDisksDamaged } from "#disks/node/copy-observation.ts";
 import { areDisksMade, markDisksAsMade, markDisksAsRun } from "#disks/node/claim-disks.ts";
 import { chooseDisks, followDiskSets, keepCopy, removeVm, useOwnDisks } from "#disks/node/disk-steps.ts";
 import {
@@ -111,6 +112,7 @@ async function launch(context: StepContext, order: StepOrder, byItself: boolean,
     ofCopy = await vm.copies.prepareLaunch(assignment, signal);
   } catch (error) {
     if (signal.aborted) return;
+    if (error instanceof OwnDisksError) vm.observe(ownDisksDamaged(vm.life.observed, error.message, clock.now()));
     throw error;
   }
   const damage = await chooseDisks(context, assignment);

@@ -1,7 +1,13 @@
 /** Everything that a node knows about one VM, as a value, and the status report made from it. Pure. */
 import { hasSameContent } from "#base/same-content.ts";
-import type { Accelerator, KeptVm, RuntimeDriver, VmCheck, VmStatus } from "#model/vm/vm.ts";
-import { FROZEN_WARNING } from "../state/machine-observation.ts";
+import {
+  type Accelerator,
+  FROZEN_WARNING,
+  type KeptVm,
+  type RuntimeDriver,
+  type VmCheck,
+  type VmStatus,
+} from "#model/vm/vm.ts";
 import type { VmGoal } from "../state/plan-vm-step.ts";
 import { isKept, type VmObservation } from "../state/vm-observation.ts";
 import { resourcesOf } from "#model/cluster/vm-resources.ts";

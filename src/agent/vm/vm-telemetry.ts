@@ -106,9 +106,9 @@ export function createVmTelemetry(telemetry: Telemetry, nodeId: string): VmTelem
       metrics.bind(vmRecoveryDuration, attributes).record(seconds, span);
       metrics.bind(vmDowntime, attributes).add(seconds, span);
     },
-    diskFault(vm, { disk, reason, message }, place) {
+    diskFault(vm, { disk, reason, message, isRead }, place) {
       const attributes = { ...identify(vm), "blixard.vm.disk_name": disk, "blixard.vm.disk_fault": reason };
-      const text = `the host cannot write disk ${disk} of VM ${vm.vmName}: ${message}`;
+      const text = `the host cannot ${isRead === true ? "read" : "write"} disk ${disk} of VM ${vm.vmName}: ${message}`;
       const span = telemetry.tracing.startSpan(vmAwaitDisk, { ...place, attributes });
       span.setError(new BlixardError(reason === "disk_full" ? "DISK_FULL" : "HYPERVISOR_FAILED", text));
       telemetry.tracing.run(span.context, () => logger.event(vmDiskFault, text, attributes));

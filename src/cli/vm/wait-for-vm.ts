@@ -10,6 +10,7 @@ import { type TimeLimit, type Unfinished, waitFor } from "../wait.ts";
 import { timestampMs } from "#view/time.ts";
 import { DRAINING } from "#model/vm/vm.ts";
 import { failed, GOAL_STATES, judgeState, type Verdict } from "./judge-state.ts";
+import { isFailover } from "#model/vm/vm-placement.ts";
 
 /** `restarted`: running again after the requested restart. `serving`: its release has succeeded. */
 export type WaitGoal =
@@ -135,8 +136,9 @@ function failureOfMigration({ status, migration, lastMove }: Vm, asked: Vm): str
   const { toNodeId, time } = asked.migration ?? {};
   if (timestampMs(migration?.time) === timestampMs(time)) return migration?.failure || undefined;
   const isNewMove = timestampMs(lastMove?.time) !== timestampMs(asked.lastMove?.time);
-  if (isNewMove && lastMove?.reason === "node_lost") {
-    return `${lastMove.fromNodeId} was lost, and the guest with it. The VM boots on ${status?.nodeId || "another node"}`;
+  if (isNewMove && lastMove !== undefined && isFailover(lastMove)) {
+    const what = lastMove.reason === "node_lost" ? lastMove.fromNodeId : `the drive of ${lastMove.fromNodeId}`;
+    return `${what} was lost, and the guest with it. The VM boots on ${status?.nodeId || "another node"}`;
   }
   if (status === undefined || status.nodeId !== toNodeId) {
     return "the migration was called off, and another move of the VM has begun";

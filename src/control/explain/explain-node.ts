@@ -5,6 +5,7 @@ import type { VmMove } from "#model/vm/vm-placement.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { nodeEntries } from "./node-events.ts";
 import { actorOf, type Explanation, inOrder, SAME_MOMENT_MS, type TimelineEntry } from "./timeline.ts";
+import { whyMoved } from "#model/vm/move-vm.ts";
 
 export type NodeHistoryView = Pick<StoreView, "nodeHistories" | "policy" | "placements" | "intents" | "vmIdsOnNode">;
 
@@ -45,7 +46,7 @@ function summarize(view: NodeHistoryView, node: Node): string {
   ].join("; ");
 }
 
-interface Departure extends Pick<VmMove, "reason" | "timeMs" | "trace"> {
+interface Departure extends Pick<VmMove, "reason" | "error" | "timeMs" | "trace"> {
   lastMs: number;
   readonly names: string[];
 }
@@ -63,12 +64,12 @@ function departures(view: NodeHistoryView, nodeId: string): readonly TimelineEnt
   }
   const listed = (names: readonly string[]): string =>
     [...names.slice(0, MAXIMUM_NAMES), ...(names.length > MAXIMUM_NAMES ? ["…"] : [])].join(", ");
-  return found.slice(-MAXIMUM_DEPARTURES).map(({ reason, timeMs, names, trace }) => ({
+  return found.slice(-MAXIMUM_DEPARTURES).map(({ reason, error, timeMs, names, trace }) => ({
     timeMs,
     kind: "moved",
     actor: "scheduler",
     message: `moved ${names.length} ${names.length === 1 ? "VM" : "VMs"} to other nodes: ${listed(names)}`,
-    reasons: [reason === "node_lost" ? `${nodeId} was lost` : `${nodeId} was drained`],
+    reasons: [whyMoved({ reason, fromNodeId: nodeId, error })],
     trace: names.length === 1 ? trace : undefined,
   }));
 }

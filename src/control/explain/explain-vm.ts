@@ -4,7 +4,7 @@
  */
 import { isInDoubt } from "#disks/rules/disk-copy.ts";
 import { olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
-import type { PlacementEvent, VmMove, VmMoveReason } from "#model/vm/vm-placement.ts";
+import { isFailover, type PlacementEvent, type VmMove, type VmMoveReason } from "#model/vm/vm-placement.ts";
 import { type VmExit, exitMeanings, isFaultOfGuest } from "#model/vm/vm-exit.ts";
 import type { Vm, VmOperation, VmOperationKind } from "#model/vm/vm.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
@@ -17,6 +17,7 @@ import { nodeEntries } from "./node-events.ts";
 import { actorOf, type Explanation, fromHistory, inOrder, SAME_MOMENT_MS, type TimelineEntry } from "./timeline.ts";
 import { describeVmDisk, effectiveSpecOf, isLeaving, volumesOf } from "#disks/rules/vm-volumes.ts";
 import { livenessWarningOf } from "#model/liveness/liveness.ts";
+import { whyMoved } from "#model/vm/move-vm.ts";
 
 export type VmHistoryView = Pick<StoreView, "applies" | "measuredTime" | "nodeHistories" | "policy" | "status">;
 
@@ -92,9 +93,9 @@ function placementsOf({ placement }: Vm): readonly PlacementEvent[] {
   return [{ timeMs, nodeId, choiceCount: 0, refusals, move }];
 }
 
-/** Returns the moves of a VM whose node was lost, oldest first. */
+/** Returns the moves of a VM whose node or disks have failed, oldest first. */
 export function failoverEntries(vm: Vm): readonly TimelineEntry[] {
-  const failovers = placementsOf(vm).filter(({ move, nodeId }) => move?.reason === "node_lost" && nodeId !== undefined);
+  const failovers = placementsOf(vm).filter(({ move, nodeId }) => isFailover(move) && nodeId !== undefined);
   return failovers.toReversed().map((event) => ({ ...placementEntry(event, vm), kind: "failover" }));
 }
 
@@ -202,8 +203,10 @@ function whyThere({ nodeId, move, choiceCount }: PlacementEvent, placement: "spr
 }
 
 const moveCauses: Readonly<Record<VmMoveReason, (move: VmMove) => string>> = {
-  node_lost: ({ fromNodeId }) => `${fromNodeId} was lost`,
-  drained: ({ fromNodeId }) => `${fromNodeId} was drained`,
+  node_lost: whyMoved,
+  drive_failed: whyMoved,
+  disks_damaged: whyMoved,
+  drained: whyMoved,
   requested: ({ caller }) => `${actorOf(caller)} asked for the move`,
   only_server: () => "with two nodes, it is safest on the server",
   older_disks: () => "it went back to older disks",

@@ -16,6 +16,7 @@ import { ruleOfVm } from "#model/cluster/node-loss.ts";
 import { standingOf } from "#model/network/serving.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { awaitsSuccessor } from "../moves/successor.ts";
+import { mustStartOver } from "../scheduler/leave-drive.ts";
 import { findMemberInTheWay, findObstacle, mustMakeRoom } from "./find-obstacle.ts";
 import { followMember, isServing, MAXIMUM_STEP_MS, type Member } from "../judge/members.ts";
 import type { Reason } from "../judge/verdict.ts";
@@ -59,8 +60,8 @@ export function watchGroup(
   const known = new Map(earlier?.members.map((member) => [member.vm.intent.id, member]));
   const members = membersWithServices(view, group.metadata.id).map(({ vm, services }) => {
     const node = view.node(vm.placement?.nodeId ?? "");
-    const isAbandoned =
-      node?.verdict === "abandoned" && ruleOfVm(vm) === "may_overlap" && !isFailoverDelayed(node, vm.intent);
+    const isGivenUp = node?.verdict === "abandoned" && !isFailoverDelayed(node, vm.intent);
+    const isAbandoned = ruleOfVm(vm) === "may_overlap" && (isGivenUp || mustStartOver(node, vm));
     return {
       ...followMember(known.get(vm.intent.id), vm, standingOf(vm, services), elapsedMs),
       awaitsSuccessor: isAbandoned || awaitsSuccessor(view, vm),

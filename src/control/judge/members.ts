@@ -7,7 +7,7 @@
 import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import { isReplaced, mayHaveGuest } from "#model/cluster/node-loss.ts";
 import { hasServedOf, PROVING_MS, type Standing, STEADY_MS } from "#model/network/serving.ts";
-import type { Vm } from "#model/vm/vm.ts";
+import { GUEST_GONE, type Vm } from "#model/vm/vm.ts";
 
 /** When a whole cluster starts, some nodes start later than the leader. */
 const START_GRACE_MS = PLANNED_ABSENCE_MS;
@@ -25,7 +25,7 @@ export interface Member extends Standing {
   readonly quietMs: number;
   /** Its present guest has served, so a check that fails does not mean that its program still starts. */
   readonly hasServed: boolean;
-  /** It stays until another member serves in its place, because its node is drained, or has no daemon. */
+  /** It stays until another member serves in its place, because its node is drained, or has no daemon or no drive. */
   readonly awaitsSuccessor?: boolean;
   /** This server has not seen its node alive yet. */
   readonly mayBeStarting?: boolean;
@@ -76,6 +76,7 @@ export function isStaying({ phase }: Member): boolean {
 
 /** Nobody knows when its node returns, so another member takes its place. None could take its volume. */
 export function isWrittenOff({ vm, phase, phaseMs, mayBeStarting }: Member): boolean {
+  if (phase === "leaving" && vm.status.reason === GUEST_GONE && vm.intent.spec.volumes.length === 0) return true;
   if (vm.status.state !== "lost" || vm.intent.spec.volumes.length > 0) return false;
   if (!isReplaced(vm)) return phase === "leaving" && !mayHaveGuest(vm);
   return phase === "leaving" || mayBeStarting !== true || phaseMs >= START_GRACE_MS;

@@ -1,6 +1,6 @@
 /**
- * Moves VMs away from drained nodes, and deletes the records of removed nodes without VMs. With two nodes, it also
- * moves VMs back to the server.
+ * Moves VMs away from drained nodes and failed drives, and deletes the records of removed nodes without VMs. With two
+ * nodes, it also moves VMs back to the server.
  *
  * Each move has its own trace, with links to the VM's creation and to the cause. A node can have a thousand VMs, so one
  * trace for all of them would be too large.
@@ -17,6 +17,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { recordsOf, toPlacementWrite } from "#store/writes/placement-write.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { planDrain, waitsForRetry } from "./plan-drain.ts";
+import { planEvacuation } from "./plan-evacuation.ts";
 import { planReturnToServer } from "./plan-return-to-server.ts";
 import type { Expiry } from "../loop/expiry.ts";
 import {
@@ -54,7 +55,12 @@ export function createDrainReconciler(
       const timeMs = clock.now();
       isWaiting = waitsForRetry(current, timeMs);
       const limits = { timeMs, maximumVmsPerNode };
-      const departures = planDrain(current, limits, options.expiry).concat(planReturnToServer(current, limits) ?? []);
+      const evacuation = planEvacuation(current, maximumVmsPerNode);
+      // The others could choose the same VM, and a drive that has failed is more urgent.
+      const departures =
+        evacuation.length > 0
+          ? evacuation
+          : planDrain(current, limits, options.expiry).concat(planReturnToServer(current, limits) ?? []);
       const writes = departures.flatMap((departure) => {
         const isMigration = departure.kind === "migration";
         const records = recordsOf(current, (isMigration ? departure.planned : departure).placement.vmId);

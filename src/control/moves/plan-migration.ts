@@ -6,6 +6,7 @@ import { BlixardError } from "#base/errors.ts";
 import { isVersionSuitable, minorVersionOf } from "#model/image/image.ts";
 import type { Node } from "#model/cluster/node.ts";
 import { findLack, isOtherClock, type Processor, processorOfGuest, TCG_CPU } from "#model/cluster/processor.ts";
+import { isHaltedByDisk } from "#model/network/serving.ts";
 import { nodeNotFound } from "#model/not-found.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { callOffMigration, currentMigration } from "#model/vm/vm-migration.ts";
@@ -124,7 +125,14 @@ function whyCopyWouldEnd({ placement }: Vm, from: Node, to: Node): string | unde
   return `has release ${to.version}, not ${from.version}, so the VM would lose the copy of its disks`;
 }
 
-function notReady({ intent: { name, desiredState }, status: { state } }: Vm): BlixardError {
+function notReady({ intent: { name, desiredState }, status }: Vm): BlixardError {
+  const { state } = status;
+  if (isHaltedByDisk(status)) {
+    return new BlixardError("VM_STATE_CONFLICT", `cannot migrate VM ${name}: ${status.message}`, {
+      field: "vm",
+      hint: "A complete copy takes over by itself. Without one, repair the drive, or restore a backup: `blixard problems` names the newest.",
+    });
+  }
   const isDown = state === "stopped" || state === "failed";
   return new BlixardError("VM_STATE_CONFLICT", `cannot migrate VM ${name}: it is ${state}`, {
     field: "vm",

@@ -18,8 +18,9 @@ import type { Vm } from "#model/vm/vm.ts";
 import { releasePath } from "#view/paths.ts";
 import { timeFromMessage } from "#wire/common-codec.ts";
 import { judgeAbsence } from "./absence.ts";
-import { lostNodesOf, PROGRAM_RESTARTS, RESTARTS, sharedCauseOf } from "./find-vm-problems.ts";
+import { lostNodesOf, PROGRAM_RESTARTS, sharedCauseOf } from "./find-vm-problems.ts";
 import { type Finding, grace, sentences, type Survey } from "./finding.ts";
+import { RESTARTS } from "./judge-outage.ts";
 import { about, findWarnings } from "./object-findings.ts";
 
 /** A member that a lost node has cost counts as the cause for this long, also after its record is gone. */

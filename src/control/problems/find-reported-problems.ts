@@ -91,7 +91,7 @@ function aboutNode({ id }: Node) {
 
 function findFullDisk(node: Node, answers: NodeChecks["answers"]): readonly Finding[] {
   const space = answers.get(node.id)?.fillingDisk;
-  const isFull = node.hasFullDisk === true;
+  const isFull = node.hasFullDisk === true || node.driveFault?.kind === "full";
   if (!isFull && space === undefined) return [];
   const free = space && `${approximateSize(freeBytesOf(space))} of ${approximateSize(space.sizeBytes)} are free`;
   const inodes = space && isShortOfInodes(space) ? `Only ${freeInodesText(space)}` : undefined;

@@ -1,4 +1,5 @@
 /** Finds the problems of one VM. Whether a member or a run works is judged by its group or its job. Pure. */
+import { isWithinLast } from "#base/clock.ts";
 import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
 import { olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
 import { warningsOf } from "#disks/rules/vm-volumes.ts";
@@ -10,8 +11,9 @@ import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { failsCheck, isHaltedByDisk } from "#model/network/serving.ts";
 import { describeCrashes, isAboutRestart } from "#model/vm/crash-loop.ts";
 import { isFaultOfGuest } from "#model/vm/vm-exit.ts";
+import { isFailover } from "#model/vm/vm-placement.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
-import { UNHEALTHY, type Vm } from "#model/vm/vm.ts";
+import { FROZEN_WARNING, type Vm } from "#model/vm/vm.ts";
 import { vmPath } from "#view/paths.ts";
 import { summarizeBackups } from "../backup/explain-backups.ts";
 import { isUnplaced } from "./absence.ts";
@@ -25,19 +27,28 @@ import {
   sharedWarning,
   type Survey,
 } from "./finding.ts";
+import { judgeOutage, RESTARTS } from "./judge-outage.ts";
 
 type OfVm = Omit<Finding, "project" | "subject" | "path">;
 
-export const RESTARTS = "The cluster starts it again after each exit, with a pause that grows to 5 minutes.";
 export const PROGRAM_RESTARTS =
   "The guest runs on, and starts the program again, with a pause that grows to 30 seconds.";
 
-/** A large image can take a while to arrive, and a node launches only a few VMs at once. */
-const PREPARATION_MS = 2 * grace.inProgressMs;
+/** A problem that tells of something which is over stays on the list for this long. */
+const NEWS_MS = grace.inProgressMs;
+
+/** A start fails with one of these on a drive that is not well. */
+const DRIVE_ERRORS: ReadonlySet<string> = new Set([
+  "DISK_FULL",
+  "DISK_MISSING",
+  "DATA_DIRECTORY_UNUSABLE",
+  "FILE_UNUSABLE",
+]);
 
 const finders: readonly ((survey: Survey, vm: Vm) => OfVm | undefined)[] = [
   findFailedRelease,
   (survey, vm) => findCrashLoop(survey, vm) ?? findDown(survey, vm),
+  findDamagedDisks,
   (survey, vm) => findFailedCopyDrive(survey, vm) ?? findMissingCopy(survey, vm),
   (_survey, vm) => findDifferingCopies(vm),
   findWarnings,
@@ -57,11 +68,13 @@ export function identityOfVm({ intent: { project, name, release } }: Vm, kind: I
   return { kind, project, subject: { kind: "vm", name }, attempt: kind === "release_failed" ? release?.timeMs : 0 };
 }
 
-/** Returns the nodes whose loss explains why the VM does not run. */
+/** Returns the nodes whose loss, or the failure of whose drive, explains why the VM does not run. */
 export function lostNodesOf({ placement, status }: Vm): readonly (string | undefined)[] {
-  if (status.state === "lost") return [placement?.nodeId];
+  if (status.state === "lost" || isHaltedByDisk(status)) return [placement?.nodeId];
+  if (status.state !== "running" && status.errorCode !== undefined && DRIVE_ERRORS.has(status.errorCode))
+    return [placement?.nodeId];
   const hasNotStartedSince = status.state !== "running" && status.lastExit === undefined;
-  return placement?.move?.reason === "node_lost" && hasNotStartedSince ? [placement.move.fromNodeId] : [];
+  return isFailover(placement?.move) && hasNotStartedSince ? [placement?.move?.fromNodeId] : [];
 }
 
 /** Returns the nodes that have or had its disks. */
@@ -136,27 +149,53 @@ function findCrashLoop({ nowMs, isOpen }: Survey, vm: Vm): OfVm | undefined {
   };
 }
 
-function findDown(survey: Survey, vm: Vm): OfVm | undefined {
-  const { intent, status } = vm;
-  if (!shouldRunAlone(vm) || status.state === "running") return undefined;
-  const { name } = intent;
-  const texts = describeDown(vm) ?? describeAttempt(survey, vm);
-  if (texts === undefined) return undefined;
+function findDown({ nowMs, isOpen }: Survey, vm: Vm): OfVm | undefined {
+  const { intent, placement, status } = vm;
+  if (intent.desiredState !== "running") return undefined;
+  const wasDown = status.state === "starting" && isOpen(identityOfVm(vm, "down"));
+  const outage = judgeOutage(vm, { nowMs, wasDown });
+  if (typeof outage === "string") return undefined;
+  const { isStandstill = false, ...texts } = outage;
+  const { name, project, owner } = intent;
+  if (owner !== undefined && !isStandstill) return undefined;
+  const ofOwner = owner && ({ kind: "down", project, subject: { kind: owner.kind, name: owner.name } } as const);
   const hasEnded = status.lastExit !== undefined && status.state !== "lost" && status.state !== "pending";
+  const isFrozen = outage.reason === FROZEN_WARNING;
   return {
     kind: "down",
     severity: "failure",
     reason: status.message || status.reason,
-    graceMs: grace.outageMs,
     ...texts,
     title: `VM ${name} ${texts.title}`,
-    traceId: (status.state === "pending" ? vm.placement?.move?.trace : undefined)?.traceId ?? traceIdOfRequest(vm),
-    // The time of a lost VM is that of its last report.
-    sinceMs: status.state === "lost" ? undefined : Math.max(status.stateTimeMs, startRequestTimeOf(vm)),
-    sharedCause: sharedCauseOf(vm),
-    causes: [identityOfVm(vm, "release_failed")],
-    nodeIds: lostNodesOf(vm),
-    evidence: hasEnded ? logOf(vm) : undefined,
+    traceId: (status.state === "pending" ? placement?.move?.trace : undefined)?.traceId ?? traceIdOfRequest(vm),
+    // The time of a lost VM is that of its last report, and a guest keeps its state when it is frozen.
+    sinceMs: status.state === "lost" || isFrozen ? undefined : Math.max(status.stateTimeMs, startRequestTimeOf(vm)),
+    sharedCause: isFrozen
+      ? { key: `frozen ${status.nodeId}`, predicates: ["is frozen", "are frozen"] }
+      : sharedCauseOf(vm),
+    causes: ofOwner === undefined ? [identityOfVm(vm, "release_failed")] : [ofOwner].filter(isOpen),
+    nodeIds: isFrozen ? diskNodesOf(vm) : lostNodesOf(vm),
+    evidence: hasEnded && !isStandstill ? logOf(vm) : undefined,
+  };
+}
+
+/** Nothing is wrong any more, but a file does not vanish without a cause. */
+function findDamagedDisks({ nowMs }: Survey, { intent, placement }: Vm): OfVm | undefined {
+  const move = placement?.move;
+  if (move?.reason !== "disks_damaged" || !isWithinLast(NEWS_MS, move.timeMs, nowMs)) return undefined;
+  const { fromNodeId, error } = move;
+  return {
+    kind: "disks_damaged",
+    attempt: move.timeMs,
+    severity: "warning",
+    title: `The disks of VM ${intent.name} on ${fromNodeId} are damaged`,
+    reason: `At a start, ${fromNodeId} has found that ${error}`,
+    response: `The VM has moved to its copy on ${placement?.nodeId}, and has lost nothing`,
+    advice: `Check the drive and the kernel's log of ${fromNodeId}.`,
+    traceId: move.trace?.traceId,
+    sinceMs: move.timeMs,
+    graceMs: grace.certainMs,
+    sharedCause: { key: fromNodeId, predicates: ["has started from its copy", "have started from their copies"] },
   };
 }
 
@@ -167,42 +206,6 @@ function traceIdOfRequest({ intent }: Vm): string | undefined {
 /** A VM without a node keeps the time of its state while it is stopped. */
 function startRequestTimeOf({ intent }: Vm): number {
   return intent.operations.find(({ kind }) => kind === "start")?.timeMs ?? 0;
-}
-
-type DownTexts = Pick<Finding, "title" | "response" | "advice"> & { readonly graceMs?: number };
-
-function describeDown(vm: Vm): DownTexts | undefined {
-  const { status } = vm;
-  const { name } = vm.intent;
-  const explain = `\`blixard explain vm ${name}\``;
-  const logs = `\`blixard vm logs ${name}\``;
-  if (status.nextRestartTimeMs !== undefined)
-    return { title: "waits for a restart", response: RESTARTS, advice: `${explain} and ${logs} show why.` };
-  if (status.state === "failed") {
-    const advice = `${logs} shows why. After a fix, run \`blixard vm start ${name}\`.`;
-    return { title: "has failed", response: "The cluster does not start it again.", advice };
-  }
-  if (status.state === "lost") return { title: "is lost", advice: `${explain} shows what it waits for.` };
-  if (isUnplaced(vm)) {
-    const advice = `Ask for less, delete a VM, or add a node. ${explain} shows what each node lacks.`;
-    return { title: "waits for a node", response: "The cluster places it as soon as a node is suitable.", advice };
-  }
-  if (isHaltedByDisk(status)) {
-    const response = "Its guest continues when the disk of its node works again.";
-    return { title: "is halted", response, advice: `Check the disk of its node. ${explain} shows more.` };
-  }
-  if (!failsCheck(status)) return undefined;
-  const graceMs = status.reason === UNHEALTHY ? grace.outageMs : grace.inProgressMs;
-  return { title: "does not become ready", advice: `${logs} shows what it has printed.`, graceMs };
-}
-
-/** An attempt to start it does not end the problem. Only its success does. The node limits the time of a boot. */
-function describeAttempt({ isOpen }: Survey, vm: Vm): DownTexts | undefined {
-  const { state } = vm.status;
-  const isPrepared = ["pending", "scheduled", "preparing"].includes(state);
-  if (!isPrepared && !(state === "starting" && isOpen(identityOfVm(vm, "down")))) return undefined;
-  const advice = `\`blixard explain vm ${vm.intent.name}\` shows what has happened to it.`;
-  return { title: "does not run yet", response: "The cluster is starting it.", advice, graceMs: PREPARATION_MS };
 }
 
 /** A volume that needs the copy has a problem of its own. */
@@ -242,7 +245,7 @@ function findWarnings(_survey: Survey, vm: Vm): OfVm | undefined {
   const found = olderDisksOf(placement).find(({ state }) => state === "found");
   // A failed release is a problem of its own, and so is a program that keeps failing. One may fail while the guest boots.
   const judged = intent.release === undefined ? vm : { ...vm, intent: { ...intent, release: undefined } };
-  const ofNode = warningsOf(judged).filter((warning) => !isAboutRestart(warning));
+  const ofNode = warningsOf(judged).filter((warning) => !isAboutRestart(warning) && warning !== FROZEN_WARNING);
   const hasNotMoved = migration !== undefined && migration.failure !== "" && migration.isCancelled !== true;
   if (ofNode.length === 0 && found === undefined && !hasNotMoved) return undefined;
   const reason = sentences(

@@ -12,6 +12,8 @@ export type ProblemKind =
   | "cluster_down"
   | "node_down"
   | "daemon_silent"
+  | "drive_failed"
+  | "disks_damaged"
   | "node_warning"
   | "cluster_warning"
   | "task_failing"
@@ -75,7 +77,7 @@ export interface Finding extends Identity {
   readonly sharedCause?: SharedCause | undefined;
   /** It stands for this many findings. */
   readonly partCount?: number | undefined;
-  /** It follows from the loss of one of these nodes, if one is down. */
+  /** It follows from the loss of one of these nodes, if one is down, or from the failure of its drive. */
   readonly nodeIds?: readonly (string | undefined)[] | undefined;
   readonly evidence?: EvidenceQuery | undefined;
   /** It was stored with the failure. */

@@ -23,6 +23,7 @@ import { nothingDone, outcomeOfBatch, planEach, type ReconcilePass, type Reconci
 import { findApplyProblems, withFailedApplies } from "./find-apply-problems.ts";
 import { findClusterProblems } from "./find-cluster-problems.ts";
 import { findDowntime, isRecovering } from "./find-downtime.ts";
+import { withFailedDrives } from "./find-failed-drives.ts";
 import { withLostNodes } from "./find-lost-nodes.ts";
 import { findObjectProblems } from "./find-object-problems.ts";
 import { findReportedProblems, isUnknown, type NodeChecks } from "./find-reported-problems.ts";
@@ -127,8 +128,10 @@ async function findAll(
   const lasting = { ...known, isRecovering: isRecovering(known) };
   const now = (): Survey => ({ ...lasting, view: pass.view(), nowMs: clock.now() });
   const moved: Vm[] = [];
+  const rescued: Vm[] = [];
   const ofVms = await planEach(pass, pass.view().vms().toArray(), (vm) => {
     if (vm.placement?.move?.reason === "node_lost") moved.push(vm);
+    if (vm.placement?.move?.reason === "drive_failed") rescued.push(vm);
     return findVmProblems(now(), vm);
   });
   const objects = allKinds.flatMap((kind) =>
@@ -147,7 +150,7 @@ async function findAll(
     ...findApplyProblems(survey),
     ...withFailedApplies(survey, [...ofVms, ...ofObjects]),
   ];
-  return withLostNodes(survey, findings, moved);
+  return withFailedDrives(survey, withLostNodes(survey, findings, moved), rescued);
 }
 
 /** Nobody could store the loss of the quorum while it lasted. */

@@ -22,7 +22,7 @@ import type { TraceContext } from "#base/trace-context.ts";
 import { liveDisksOn, moveVm, newPlacement } from "#model/vm/move-vm.ts";
 import { newestOperation } from "#model/vm/vm-assignments.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
-import type { VmDiskCopy, VmPlacement } from "#model/vm/vm-placement.ts";
+import { isFailover, type VmDiskCopy, type VmPlacement } from "#model/vm/vm-placement.ts";
 import type { VmIntent, VmRequest, VmStatus } from "#model/vm/vm.ts";
 import { addPlacement } from "#model/vm/vm-history.ts";
 import type { StoredIntent, StoreView } from "#store/cache/store-view.ts";
@@ -32,7 +32,7 @@ import type { ManualSpan, SpanLink, Telemetry } from "#telemetry/port.ts";
 import { freshRequest } from "./fresh-request.ts";
 import { createKeptPlanner } from "./kept-planner.ts";
 import { findAnsweringAgain, type LastProbeOptions } from "./last-probe.ts";
-import { type PlannedMove, planMoves } from "./plan-moves.ts";
+import { nodesWithMoves, type PlannedMove, planMoves } from "./plan-moves.ts";
 import {
   joinOutcomes,
   outcomeOf,
@@ -129,7 +129,7 @@ export function createPlacementReconciler(options: ReconcilerOptions & LastProbe
       const isSame = examined?.roomRevision === roomRevision && examined.mayBeStarting === mayBeStarting;
       const scope = isSame ? vmIds : undefined;
       const moves = new Map(
-        await planEach(pass, view().nodesToLeave(), (node) => planMoves(view(), node, mayBeStarting, scope)),
+        await planEach(pass, nodesWithMoves(view()), (node) => planMoves(view(), node, mayBeStarting, scope)),
       );
       queue.show(view(), moves.size);
       const steps: PassOutcome[] = [];
@@ -332,7 +332,7 @@ function planWrite(
     timeMs,
     epoch: move?.diskCopy?.epoch,
     disks: move?.diskCopy && liveDisksOn(before, nodeId),
-    move: move && { fromNodeId: move.fromNodeId, reason: move.reason, timeMs, trace },
+    move: move && { fromNodeId: move.fromNodeId, reason: move.reason, timeMs, trace, error: move.error },
     choice: { choiceCount, refusals: passedOver },
   };
   return {
@@ -363,7 +363,7 @@ function endAttempt(telemetry: Telemetry, { decided, span }: Attempt, stale: boo
   metrics
     .bind(vmPlacementAttempts, placed || reason === undefined ? {} : { "error.type": reason })
     .add(1, span.context);
-  if (move?.reason === "node_lost" && move.diskCopy !== undefined)
+  if (isFailover(move) && move?.diskCopy !== undefined)
     reportTakeover(telemetry, records.vm.value, move.diskCopy, span.context);
   // For a move, the time since the VM's creation is irrelevant.
   if (!placed || move !== undefined) return;

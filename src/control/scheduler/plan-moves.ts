@@ -1,4 +1,5 @@
 /** Decides which VMs must move to another node, and why. Pure. */
+import { isDriveDown } from "#model/cluster/drive-fault.ts";
 import type { Node } from "#model/cluster/node.ts";
 import { isLeased, LEASE_UNUSED } from "#disks/rules/copy-lease.ts";
 import { goodDiskCopy } from "#disks/rules/disk-copy.ts";
@@ -8,21 +9,32 @@ import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { COPY_DAMAGED } from "#disks/rules/vm-disk-sets.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import type { VmDiskCopy, VmMoveReason } from "#model/vm/vm-placement.ts";
-import type { Vm } from "#model/vm/vm.ts";
+import { GUEST_GONE, type Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { PlacementWrite } from "#store/writes/placement-write.ts";
+import { type DiskFailure, driveFailureOf, findDiskFailure, mayTakeOver } from "./leave-drive.ts";
 
 export interface PlannedMove {
   readonly fromNodeId: string;
   readonly reason: VmMoveReason;
+  readonly error?: string;
   /** The VM must start where this copy of its disks is. Undefined: on any node. */
   readonly diskCopy: VmDiskCopy | undefined;
   readonly lostNode?: PlacementWrite["lostNode"];
   readonly judgement?: PlacementWrite["judgement"];
 }
 
+/** Returns the nodes that VMs may have to leave. A node of 0.2.0 reports only its VMs, and not its drive. */
+export function nodesWithMoves(view: StoreView): readonly Node[] {
+  const ofVms = view.vmIdsWithFailedDisks.values().flatMap((vmId) => {
+    const node = view.node(view.placements.get(vmId)?.value.nodeId ?? "");
+    return node === undefined ? [] : [node];
+  });
+  return [...new Set([...view.nodesToLeave(), ...ofVms])];
+}
+
 /**
- * Plans for the VMs of one of `nodesToLeave`.
+ * Plans for the VMs of one of `nodesWithMoves`.
  * @param mayBeStarting whether nodes that were not seen yet may still be starting, as after a power failure; their VMs
  * stay for now
  * @param vmIds VMs to check. Undefined: all
@@ -34,30 +46,41 @@ export function planMoves(
   mayBeStarting: boolean,
   vmIds?: ReadonlySet<string>,
 ): readonly (readonly [string, PlannedMove])[] {
-  if (isAnswering(node) ? !node.draining : mayBeStarting && !node.seenAlive) return [];
+  if (!isAnswering(node) && mayBeStarting && !node.seenAlive) return [];
   const onNode = view.vmIdsOnNode(node.id);
   return [...(vmIds === undefined ? onNode : onNode.intersection(vmIds))].flatMap((vmId) => {
     const reason = reasonToMove(view, node, vmId);
-    if (reason === undefined) return [];
+    const why = reason === undefined ? whyLeavesDrive(view, node, vmId) : { reason };
+    if (why === undefined) return [];
     const diskCopy = goodDiskCopy(view.placements.get(vmId)?.value);
     // Nothing is lost while the second node is away, too.
     if (diskCopy !== undefined && !isAnswering(view.node(diskCopy.toNodeId))) return [];
+    if (diskCopy !== undefined && isDriveDown(view.node(diskCopy.toNodeId))) return [];
     if (diskCopy !== undefined && damageOf(view, vmId, diskCopy) !== undefined) return [];
     const lost = reason === "node_lost" && {
       lostNode: view.registrations.get(node.id),
       judgement: view.judgements.get(node.id),
     };
-    return [[vmId, { fromNodeId: node.id, reason, diskCopy, ...lost }] as const];
+    return [[vmId, { fromNodeId: node.id, ...why, diskCopy, ...lost }] as const];
   });
 }
 
 function reasonToMove(view: StoreView, node: Node, vmId: string): VmMoveReason | undefined {
   const vm = view.vm(vmId);
   if (vm === undefined || isEnding(vm)) return undefined;
-  if (isAnswering(node)) return view.hasRemoved(node.id, vmId) ? "drained" : undefined;
+  if (isAnswering(node)) return node.draining && view.hasRemoved(node.id, vmId) ? "drained" : undefined;
   return judgeLostVm(node, vm).mayMove || (!node.alive && isStranded(view, vm) && !isFailoverDelayed(node, vm.intent))
     ? "node_lost"
     : undefined;
+}
+
+/** The last report of a node counts even if its daemon has died since, because only a daemon lets a guest continue. */
+function whyLeavesDrive(view: StoreView, node: Node, vmId: string): DiskFailure | undefined {
+  const vm = view.vm(vmId);
+  if (vm === undefined || isEnding(vm)) return undefined;
+  if (vm.placement?.isLeaving !== true) return mayTakeOver(view, vm) ? findDiskFailure(node, vm) : undefined;
+  const hasLeft = vm.status.reason === GUEST_GONE || view.hasRemoved(node.id, vmId);
+  return hasLeft && node.driveFault !== undefined ? driveFailureOf(node) : undefined;
 }
 
 /** Its guest has ended or is frozen, and only a daemon could change that. One that runs stays with its silent daemon. */

@@ -75,14 +75,15 @@ function whyMigrationEnds(view: StoreView, intent: VmIntent, placement: VmPlacem
   return `a request to ${newestOperation(intent).kind} the VM ended the migration`;
 }
 
-/** A deleted VM leaves its node. One that a drain has told to leave stays after all if the drain has ended. */
+/** A deleted VM leaves its node. Any other stays after all if the drain has ended, or the drive is well again. */
 function followLeaving(view: StoreView, intent: VmIntent, placement: VmPlacement, timeMs: number): VmPlacement {
   if (intent.isDeletionComplete === true) return placement;
   if (isEnding({ intent, placement })) {
     const alone = endDiskCopy(placement, { reason: "the VM was deleted", timeMs });
     return { ...alone, isLeaving: true, diskSets: expireWithOwner(alone.diskSets, intent.expiry) };
   }
-  const isCalledOff = placement.isLeaving && view.node(placement.nodeId ?? "")?.draining !== true;
+  const { draining = false, driveFault } = view.node(placement.nodeId ?? "") ?? {};
+  const isCalledOff = placement.isLeaving && !draining && driveFault === undefined;
   return isCalledOff ? { ...placement, isLeaving: false } : placement;
 }
 

@@ -3,6 +3,7 @@ import { BlixardError } from "#base/errors.ts";
 import { releaseAgain } from "../volumes/volume-changes.ts";
 import { dataOf, remainingFilesOf, volumeKind } from "#kinds/declared/volume.ts";
 import type { DiskSet } from "../rules/disk-set.ts";
+import { takesWrites } from "#model/cluster/drive-fault.ts";
 import { hasLeaseEnded, ruleOfVm } from "#model/cluster/node-loss.ts";
 import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { moveVm } from "#model/vm/move-vm.ts";
@@ -84,6 +85,7 @@ export function planReturn(view: StoreView, vm: Vm, timeMs: number): PlacementWr
 function whyNoRoom(view: StoreView, { intent, placement }: Vm, { nodeId }: DiskSet): string | undefined {
   const node = view.node(nodeId);
   if (node === undefined || !isAnswering(node)) return `${nodeId} does not answer`;
+  if (!takesWrites(node)) return `the drive of ${nodeId} takes no writes`;
   const freeBytes = node.capacity.memoryBytes - view.allocation(nodeId).memoryBytes;
   const hasRoom = activeNodesOf(placement).includes(nodeId) || freeBytes >= intent.spec.memoryBytes;
   return hasRoom ? undefined : `${nodeId} has too little free memory`;

@@ -1,4 +1,4 @@
-/** Reports that a VM of a lost node was given to the node with its copy. */
+/** Reports that a VM of a lost node or a failed drive was given to the node with its copy. */
 import { vmTakeover } from "#gen/telemetry/events.ts";
 import { vmTakeovers } from "#gen/telemetry/metrics.ts";
 import type { TraceContext } from "#base/trace-context.ts";

@@ -59,6 +59,8 @@ export class MemoryRelay {
       dial: async (...parts) => this.#dial(...parts),
       lease,
       openLog: (index) => openLogStorage(directory, index),
+      probeDrive: () =>
+        host.drive.awaitTurn(clock, this.#life.signal).then(() => host.drive.writeError?.reason !== "disk_error"),
     });
     this.#relay.configure(settings);
     this.#probeRegularly();

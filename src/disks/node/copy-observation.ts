@@ -2,7 +2,7 @@
 import type { Moment } from "#base/clock.ts";
 import { hasSameContent } from "#base/same-content.ts";
 import { LEASE_UNUSED } from "../rules/copy-lease.ts";
-import { COPY_DAMAGED, COPY_UNUSABLE } from "../rules/vm-disk-sets.ts";
+import { COPY_DAMAGED, COPY_UNUSABLE, DISKS_DAMAGED } from "../rules/vm-disk-sets.ts";
 import { volumeDisksOf } from "../rules/vm-volumes.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { acknowledge, enterState, newObservation, settle, type VmObservation } from "#agent/state/vm-observation.ts";
@@ -48,6 +48,13 @@ export function copyDamaged(
 ): VmObservation {
   const damaged = enterState(asCopy(observed, assignment), "scheduled", COPY_DAMAGED, damage, nowMs);
   return { ...damaged, copyCheckAtMs: undefined };
+}
+
+/** The leader lets the copy take over when it sees this. Until then, the node checks the files again and again. */
+export function ownDisksDamaged(observed: VmObservation, damage: string, nowMs: number): VmObservation {
+  const message = `${damage}; the VM starts from its copy as soon as the node of that copy can take over`;
+  const preparing = enterState(observed, "preparing", DISKS_DAMAGED, message, nowMs);
+  return { ...preparing, rest: undefined, completion: undefined };
 }
 
 /** The node does not try again by itself, so the leader can place the VM on its older disks without a second guest. */

@@ -3,6 +3,7 @@
  * copy whose end the store has confirmed.
  */
 import { BlixardError } from "#base/errors.ts";
+import type { DriveWatch } from "#agent/node/drive-watch.ts";
 import { type DiskCopyChange, outgoingCopyOf, type WhyEnded } from "../rules/disk-copy.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
@@ -12,9 +13,10 @@ interface CountedCopiesParts {
   /** Resolves with whether the store has accepted the change. */
   readonly ask: (vmId: string, change: DiskCopyChange, signal: AbortSignal) => Promise<boolean>;
   readonly onAbandoned: () => void;
+  readonly drive: Pick<DriveWatch, "awaitWorking">;
 }
 
-export function createCountedCopies({ assignment, ask, onAbandoned }: CountedCopiesParts) {
+export function createCountedCopies({ assignment, ask, onAbandoned, drive }: CountedCopiesParts) {
   /** Copies up to this epoch have ended. */
   let endedEpoch = 0;
   /** Next copies up to this epoch have ended. */
@@ -58,6 +60,8 @@ export function createCountedCopies({ assignment, ask, onAbandoned }: CountedCop
     failure: Omit<WhyEnded, "reason"> = {},
   ): Promise<void> {
     if (from.spec.diskCopies === 1) return;
+    // The failure of this node's own drive can look like one of the copy, which then has the only good data.
+    if (complete() !== undefined) await drive.awaitWorking(signal);
     const known = (assignment()?.nextDiskCopy ?? assignment()?.diskCopy)?.epoch ?? 0;
     if (!(await ask(from.vmId, { kind: "ended", epoch: from.epoch, reason, hasFailed: false, ...failure }, signal))) {
       throw new BlixardError("VM_NOT_ON_NODE", `VM ${from.vmName} has another node now`);

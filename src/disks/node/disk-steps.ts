@@ -13,10 +13,10 @@ import { succeeds, unlessAborted } from "#base/waiting.ts";
 import { isLive, newDiskSetId } from "../rules/disk-set.ts";
 import { hasLastingData } from "../rules/vm-disk-sets.ts";
 import { diskNamesOf } from "../rules/vm-volumes.ts";
-import type { KeptVm, VmAssignment } from "#model/vm/vm.ts";
+import { GUEST_GONE, type KeptVm, type VmAssignment } from "#model/vm/vm.ts";
 import type { VmSnapshot } from "../rules/vm-snapshot.ts";
 import { copyDamaged, copyKept, isCopyPrepared } from "./copy-observation.ts";
-import { settle, vmRemoved } from "#agent/state/vm-observation.ts";
+import { acknowledge, settle, vmRemoved } from "#agent/state/vm-observation.ts";
 import {
   activateDisks,
   assignedDiskSet,
@@ -151,6 +151,8 @@ export async function removeVm(context: StepContext, { assignment, trace }: Step
     await runtime.remove(vmId);
     await followDiskSets(context, assignment);
   };
+  if (environment.drive.fault !== undefined)
+    vm.observe({ ...acknowledge(vm.life.observed, assignment), reason: GUEST_GONE });
   await unlessStopped(vm, environment.logs.leave(assignment));
   await unlessStopped(vm, vmTelemetry.telemetry.tracing.run(trace.parent ?? undefined, remove));
   vm.observe(settle(vmRemoved(vm.life.observed), assignment));

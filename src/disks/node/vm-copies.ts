@@ -20,6 +20,8 @@ import { createWakeSignal } from "#base/wake-signal.ts";
 import type { CopyRoute } from "#runtime/other-hosts.ts";
 import type { LaunchRequest, Machine } from "#runtime/runtime.ts";
 import { createCopySending, routeTo } from "./send-copy.ts";
+import { isLeased } from "../rules/copy-lease.ts";
+import { checkOwnDisks, OwnDisksError } from "./check-own-disks.ts";
 import { createCountedCopies } from "./counted-copies.ts";
 import { type CopiedMachine, createDiskScrubber } from "./disk-scrubber.ts";
 import { createLeaseKeeper, type LeaseKeeper } from "./lease-keeper.ts";
@@ -31,7 +33,7 @@ export interface VmCopies extends Pick<LeaseKeeper, "awaitOldGuest" | "takeOver"
   /**
    * Call this before each launch.
    * @returns the copy that the guest continues. Without one, none counts as complete, so it may write here alone
-   * @throws BlixardError VM_NOT_ON_NODE if the VM has another node; the reason of `signal`
+   * @throws BlixardError VM_NOT_ON_NODE if the VM has another node; OwnDisksError; the reason of `signal`
    */
   prepareLaunch(assignment: VmAssignment, signal: AbortSignal): Promise<Pick<LaunchRequest, "copy" | "holdsNetwork">>;
   /** Does `work`, which QEMU refuses while it copies disks. Another copy begins afterwards. */
@@ -91,7 +93,12 @@ export function createVmCopies(
   const leases = createLeaseKeeper(environment, first, stopped);
   const sending = createCopySending(environment, leases);
   const scrubber = createDiskScrubber(environment, sending.ask);
-  const copies = createCountedCopies({ assignment: () => assignment, ask: sending.ask, onAbandoned: update });
+  const copies = createCountedCopies({
+    assignment: () => assignment,
+    ask: sending.ask,
+    onAbandoned: update,
+    drive: environment.drive,
+  });
 
   function plan(): CopyTask | undefined {
     const copy = copies.present();
@@ -251,8 +258,13 @@ export function createVmCopies(
       writer = undefined;
       const reason = "the guest was started again";
       const copy = await copies.settle(from.vmId, reason, signal);
+      // A copy that grants no lease cannot take over from this node, so the VM would wait for it in vain.
+      const hasStandby = copy !== undefined && isLeased(copy);
+      if (hasStandby) await unlessAborted(checkOwnDisks(environment.runtime, from), signal);
       const isEqual = copy !== undefined && copy.epoch !== failedEpoch && !isInDoubt(copy);
       if (isEqual && atRest?.epoch === copy.epoch) return { copy: atRest, holdsNetwork: true };
+      const driveError = hasStandby ? await environment.drive.probe(signal) : undefined;
+      if (driveError !== undefined) throw new OwnDisksError(`the drive takes no writes (${driveError.message})`);
       await copies.forget(from, reason, signal);
       return { holdsNetwork: leases.mayOverlap() };
     },

@@ -19,6 +19,8 @@ export interface RelayLease {
   probe(): void;
   /** It knocks if that is due, because only a daemon that asks can act on the result. Undefined: there was no ticket. */
   status(epoch: number): LeaseStatus | undefined;
+  /** Leaves the lease servers, which end. Only a new ticket brings the lease back. */
+  giveUp(): void;
   /** It renews the lease no more. */
   release(): void;
 }
@@ -166,6 +168,9 @@ export function createRelayLease({ readUptimeMs, dial, knock, renew }: LeaseOpti
         silentMs: nowMs - Math.max(grantor.grantedMs, grantor.sinceMs),
         isHostSilent: count >= SILENT_HOST.knocks && nowMs - firstMs >= SILENT_HOST.waitMs,
       };
+    },
+    giveUp() {
+      for (const grantor of grantors.values()) disconnect(grantor);
     },
     release() {
       isReleased = true;

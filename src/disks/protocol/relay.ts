@@ -19,6 +19,7 @@ import type {
 import { DRIVE_SYMPTOMS, type DriveTrouble, SLOW_WRITE_MS } from "../rules/copy-drive.ts";
 import { createRelayDisk, type GuestWrite, type RelayDisk, type RelayDiskOptions } from "./relay-disk.ts";
 import { createRelayLease, type LeaseOptions } from "./relay-lease.ts";
+import { watchUnattendedDrive } from "./unattended-drive.ts";
 import { type ActivityLog, createActivityLog, type LogStorage } from "./activity-log.ts";
 
 export interface Relay<Write extends GuestWrite> {
@@ -60,6 +61,8 @@ export interface RelayOptions<Write extends GuestWrite> {
   readonly lease: LeaseOptions;
   /** @param index is the place of the disk in the settings */
   readonly openLog: (index: number, sizeBytes: number) => LogStorage;
+  /** Writes to the drive of the guest's disks, and resolves with whether that works. A full drive counts as working. */
+  readonly probeDrive: () => Promise<boolean>;
 }
 
 /** The relay reports this about one copy. */
@@ -77,6 +80,7 @@ const MAXIMUM_WAITS = 64;
 export function createRelay<Write extends GuestWrite>(options: RelayOptions<Write>): Relay<Write> {
   const { clock, setTimer, dial, openLog } = options;
   const lease = createRelayLease(options.lease);
+  const drive = watchUnattendedDrive(options.probeDrive, () => lease.giveUp());
   const disks = new Map<string, RelayedDisk<Write>>();
   let logs = new Map<string, ActivityLog>();
   const news = new Map<number, CopyNews>();
@@ -173,6 +177,7 @@ export function createRelay<Write extends GuestWrite>(options: RelayOptions<Writ
       copy.connecting.delete(relayed);
     },
     status(epoch) {
+      drive.onAttended();
       const { problem, refusal, confirmed, waits, connecting } = newsOf(epoch);
       const granted = lease.status(epoch);
       const { connection = "open" } = granted ?? {};
@@ -193,7 +198,10 @@ export function createRelay<Write extends GuestWrite>(options: RelayOptions<Writ
         lease: granted,
       };
     },
-    probe: () => lease.probe(),
+    probe() {
+      drive.tick();
+      lease.probe();
+    },
     release() {
       lease.release();
       for (const { disk } of disks.values()) disk.release();

@@ -1,4 +1,4 @@
-/** Reads from QEMU which write to a disk failed on the host. Pure. */
+/** Reads from QEMU which request to a disk failed on the host. Pure. */
 import type { DiskFault } from "#runtime/runtime.ts";
 import { isDiskNode } from "#runtime/qemu/plan/disk-arguments.ts";
 import type { QmpReply } from "#runtime/qemu/monitor/qmp-query.ts";
@@ -15,6 +15,7 @@ export function parseDiskFault(
     reason: data["nospace"] === true || /quota exceeded|too large/i.test(message) ? "disk_full" : "disk_error",
     disk: diskName(data["node-name"], names),
     message,
+    ...(data["operation"] === "read" && { isRead: true }),
   };
 }
 

@@ -7,6 +7,7 @@
 import { fdatasync, ftruncate, write } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
 import { promisify } from "node:util";
+import { isDiskFull } from "#base/system-error.ts";
 import type { ByteRange } from "#nbd/nbd-client.ts";
 import type { LogStorage } from "../protocol/activity-log.ts";
 
@@ -66,6 +67,17 @@ export function openLogStorage(descriptor: number, index: number, sizeBytes: num
       });
     },
   };
+}
+
+/** Implements `RelayOptions.probeDrive`. No disk has so many regions that it needs the last byte of its part. */
+export async function probeLogFile(descriptor: number): Promise<boolean> {
+  try {
+    await promisify(write)(descriptor, Uint8Array.of(0), 0, 1, PART_BYTES - 1);
+    await promisify(fdatasync)(descriptor);
+    return true;
+  } catch (error) {
+    return isDiskFull(error);
+  }
 }
 
 /** Undefined: this part is damaged, or was never complete. */

@@ -20,7 +20,7 @@ import { PROBE_INTERVAL_MS } from "../rules/copy-lease.ts";
 import { connectLeaseServer, connectServer, type NbdWrite, serveLog, serveQemu } from "./relay-nbd.ts";
 import { DESCRIPTORS, LOG_EXPORT_SUFFIX, type RelayCommand } from "./relay-protocol.ts";
 import { connectSecurely, NBD_GREETING, nbdOption, readExactly } from "./secure-nbd.ts";
-import { openLogStorage } from "./log-file.ts";
+import { openLogStorage, probeLogFile } from "./log-file.ts";
 
 const OPTION = { exportName: 1, go: 7 };
 const OPTION_REPLY = { magic: 0x3e889045565a9n, ack: 1, info: 3, unsupported: 2 ** 31 + 1 };
@@ -50,6 +50,7 @@ const relay = createRelay<NbdWrite>({
   setTimer: (delayMs, onDue) => void setTimeout(onDue, delayMs),
   dial: async (ticket, epoch, { disk, sizeBytes }) => connectServer(disk, epoch, await dial(ticket, sizeBytes)),
   openLog: (...part) => openLogStorage(DESCRIPTORS.activityLog, ...part),
+  probeDrive: () => probeLogFile(DESCRIPTORS.activityLog),
   lease: {
     readUptimeMs: () => Number.parseFloat(readText(DESCRIPTORS.uptime)) * 1000,
     dial: async (ticket, listener) => connectLeaseServer(await dial(ticket), listener),

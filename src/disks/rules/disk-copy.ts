@@ -21,7 +21,7 @@
 import { isInFuture } from "#base/clock.ts";
 import { backoffMs } from "#base/waiting.ts";
 import { type Cause, enterDiskState, isLive } from "./disk-set.ts";
-import { changeDisksOn, hasDifferences, olderDisksOf, retireDisksOn } from "./vm-disk-sets.ts";
+import { changeDisksOn, disksLeftBy, hasDifferences, olderDisksOf, retireDisksOn } from "./vm-disk-sets.ts";
 import {
   type DiskDifference,
   type EarlierCopy,
@@ -101,7 +101,9 @@ export function nextDiskCopyOf(placement: Pick<VmPlacement, "nextDiskCopy"> | un
 
 /** If the VM has a complete copy, the new one is its next copy. No other may be under way. */
 export function beginDiskCopy(placement: VmPlacement, route: Route, timeMs: number): VmPlacement {
+  const hasFailedThere = placement.move?.error !== undefined && disksLeftBy(placement)?.nodeId === route.toNodeId;
   const isRepair =
+    hasFailedThere ||
     (placement.diskCopy?.toNodeId === route.toNodeId && hasDifferences(placement.diskCopy)) ||
     olderDisksOf(placement).some(({ nodeId, state }) => nodeId === route.toNodeId && state === "differing");
   const copy = { ...route, epoch: nextEpoch(placement), state: "copying", timeMs, reason: "", isRepair } as const;

@@ -22,6 +22,9 @@ export const COPY_DAMAGED = "copy_damaged";
 /** A VM has this reason if it should start from a damaged copy. No guest has run on it, and none starts without a request. */
 export const COPY_UNUSABLE = "copy_unusable";
 
+/** A VM has this reason while its node cannot start it from its own files, and it has a complete copy. */
+export const DISKS_DAMAGED = "disks_damaged";
+
 export function hasLastingData(spec: Pick<VmSpec, "rootDisk" | "disks">): boolean {
   return keptDisk(spec) !== undefined;
 }
@@ -174,9 +177,14 @@ export function disksToReturnTo(
   placement: VmPlacement,
   status: Pick<VmStatus, "state" | "reason">,
 ): DiskSet | undefined {
+  const mayBeGood = placement.move?.reason === "node_lost" || placement.move?.reason === "drive_failed";
+  return status.state === "failed" && status.reason === COPY_UNUSABLE && mayBeGood ? disksLeftBy(placement) : undefined;
+}
+
+/** Returns the set that the VM has left with its last move, if that is still kept. */
+export function disksLeftBy(placement: VmPlacement): DiskSet | undefined {
   const { move } = placement;
-  if (status.state !== "failed" || status.reason !== COPY_UNUSABLE || move?.reason !== "node_lost") return undefined;
   return olderDisksOf(placement).findLast(
-    ({ nodeId, timeMs }) => nodeId === move.fromNodeId && Math.abs(timeMs - move.timeMs) < 1,
+    ({ nodeId, timeMs }) => nodeId === move?.fromNodeId && Math.abs(timeMs - move.timeMs) < 1,
   );
 }

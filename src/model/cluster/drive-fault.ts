@@ -20,6 +20,8 @@ interface NodeWithDrive {
   readonly driveFault?: DriveFault | undefined;
 }
 
+/** A probe hangs after this time. A busy drive can take seconds for a sync, and a false verdict costs boots. */
+export const HANG_SECONDS = 10;
 /** A node is not trusted, and its message reaches problems and notifiers. */
 export const MAXIMUM_DRIVE_MESSAGE_LENGTH = 200;
 

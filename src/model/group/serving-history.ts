@@ -6,6 +6,8 @@ import { PROVING_MS, type ServingPhase, type Standing } from "../network/serving
 import { exitMeanings } from "../vm/vm-exit.ts";
 import { exitsOf } from "../vm/vm-history.ts";
 import type { Vm } from "../vm/vm.ts";
+import { whyMoved } from "../vm/move-vm.ts";
+import { isFailover } from "../vm/vm-placement.ts";
 
 /** `failing`: it did not serve before either, but now something keeps it from starting. */
 export const memberEventKinds = ["joined", "serving", "not_serving", "failing", "left"] as const;
@@ -190,8 +192,8 @@ function changesOf(
 /** Its guest may have ended and started again while the store had no quorum, or between two looks of the leader. */
 function findEnd({ vm: { placement, status }, deathTimeMs }: ObservedMember, known: KnownMember): End | undefined {
   const { move } = placement ?? {};
-  if (move?.reason === "node_lost" && placement?.nodeId !== known.nodeId)
-    return { timeMs: deathTimeMs ?? move.timeMs, reason: `${move.fromNodeId} was lost`, isWithMachine: true };
+  if (move !== undefined && isFailover(move) && placement?.nodeId !== known.nodeId)
+    return { timeMs: deathTimeMs ?? move.timeMs, reason: whyMoved(move), isWithMachine: true };
   if (placement?.nodeId !== known.nodeId) return undefined;
   const exits = exitsOf(status);
   const knownIndex = exits.findIndex(({ timeMs }) => timeMs === known.exitTimeMs);

@@ -4,7 +4,7 @@ import { copyAfterFailover, currentDiskCopy, endNextDiskCopy } from "#disks/rule
 import { retireDisksOn, useDiskSet } from "#disks/rules/vm-disk-sets.ts";
 import { withoutMissingMark } from "#disks/rules/vm-volumes.ts";
 import { addCounts, addExits, addPlacement, exitsOf } from "./vm-history.ts";
-import { nextEpoch, type PlacementEvent, type VmDiskCopy, type VmPlacement } from "./vm-placement.ts";
+import { nextEpoch, type PlacementEvent, type VmDiskCopy, type VmMove, type VmPlacement } from "./vm-placement.ts";
 import type { VmStatus } from "./vm.ts";
 
 export function newPlacement(vmId: string, timeMs: number): VmPlacement {
@@ -58,6 +58,7 @@ export function moveVm(placement: VmPlacement, to: Destination, status: VmStatus
     refusals: [],
     isLeaving: false,
     migration: undefined,
+    // Disks on a drive that has failed may differ anywhere, so only those of a lost node need nothing but the changes.
     diskCopy: move?.reason === "node_lost" ? copyAfterFailover(placement, cause) : diskCopy,
     nextDiskCopy: endNextDiskCopy(placement, cause).nextDiskCopy,
     diskSets: changeDiskSets(diskSets, follow),
@@ -75,17 +76,25 @@ export function liveDisksOn({ diskSets }: VmPlacement, nodeId: string | undefine
 }
 
 function describeMove({ move, nodeId }: Destination): string {
-  switch (move?.reason) {
+  if (move === undefined) return `the VM was restored on ${nodeId}`;
+  return move.reason === "requested" || move.reason === "only_server" ? `the VM moved to ${nodeId}` : whyMoved(move);
+}
+
+/** Returns a clause such as "node-1 was lost". */
+export function whyMoved({ reason, fromNodeId, error = "" }: Pick<VmMove, "reason" | "fromNodeId" | "error">): string {
+  switch (reason) {
     case "node_lost":
-      return `${move.fromNodeId} was lost`;
+      return `${fromNodeId} was lost`;
+    case "drive_failed":
+      return `the drive of ${fromNodeId} failed: ${error}`;
+    case "disks_damaged":
+      return `the disks on ${fromNodeId} were damaged: ${error}`;
     case "drained":
-      return `${move.fromNodeId} was drained`;
+      return `${fromNodeId} was drained`;
     case "requested":
     case "only_server":
-      return `the VM moved to ${nodeId}`;
+      return `the VM moved away from ${fromNodeId}`;
     case "older_disks":
       return "the VM went back to older disks";
-    case undefined:
-      return `the VM was restored on ${nodeId}`;
   }
 }

@@ -38,6 +38,8 @@ export type MigrationEnd =
 export const GUEST_SENT = "guest_sent";
 /** Reason of the state `running` on the node that the guest has moved to. */
 export const GUEST_ARRIVED = "guest_arrived";
+/** The new node has this reason until the guest runs there. */
+export const GUEST_ARRIVING = "guest_arriving";
 /** Reason of the state `running` after a migration was called off. */
 export const MIGRATION_FAILED = "migration_failed";
 

@@ -76,7 +76,7 @@ export interface VmDiskCopy {
   readonly failures?: number | undefined;
   /** Because of these failures, the next copy does not begin earlier. */
   readonly retryTimeMs?: number | undefined;
-  /** It begins from older disks that differed, so their snapshots are not trusted. */
+  /** It begins from older disks that differed or have failed, so their snapshots are not trusted. */
   readonly isRepair?: boolean | undefined;
   /** A copy has ended because of this drive, and none has become complete since. */
   readonly failedDrive?: FailedDrive | undefined;
@@ -162,8 +162,21 @@ export interface PlacementEvent {
   readonly move: VmMove | undefined;
 }
 
-export const vmMoveReasons = ["node_lost", "drained", "requested", "only_server", "older_disks"] as const;
+export const vmMoveReasons = [
+  "node_lost",
+  "drive_failed",
+  "disks_damaged",
+  "drained",
+  "requested",
+  "only_server",
+  "older_disks",
+] as const;
 export type VmMoveReason = (typeof vmMoveReasons)[number];
+
+/** The VM has left its guest behind, and has booted on its next node. */
+export function isFailover(move: { readonly reason: string } | undefined): boolean {
+  return move?.reason === "node_lost" || move?.reason === "drive_failed" || move?.reason === "disks_damaged";
+}
 
 export interface VmMove {
   readonly fromNodeId: string;

@@ -304,6 +304,12 @@ export const CHECK_FAILS = "check_fails";
 /** The same after the boot timeout, if the check is that of its image. The guest keeps running. */
 export const UNHEALTHY = "unhealthy";
 
+/** A VM that leaves a drive which has failed has this reason when its guest has ended. Its files may never be removed. */
+export const GUEST_GONE = "guest_gone";
+/** A frozen guest keeps its state, and has this warning. The leader knows it by these words, also from older nodes. */
+export const FROZEN_WARNING =
+  "the guest is frozen until its node knows that no other node takes it over; check the node of its copy, and the servers";
+
 /** status/<node>/<vm>. For VMs without a node, readers create it. */
 export interface VmStatus {
   readonly vmId: string;

@@ -40,7 +40,8 @@ export function createNodeIndex(monotonicMs: () => number, onChange: (nodeId: st
   function refresh(nodeId: string): Touched {
     const registration = registrations.get(nodeId)?.value;
     const node = registration && join(registration);
-    const mustLeave = node !== undefined && (!isAnswering(node) || node.draining || node.removed);
+    const mustLeave =
+      node !== undefined && (!isAnswering(node) || node.draining || node.removed || node.driveFault !== undefined);
     setOrDelete(nodes, nodeId, node);
     list = undefined;
     setOrDelete(nodesToLeave, nodeId, mustLeave ? node : undefined);

@@ -98,6 +98,8 @@ export interface StoreView extends KindView {
   readonly roomRevision: number;
   /** IDs of VMs that have a node and were requested to run there, but do not run yet. */
   readonly startingVmIds: ReadonlySet<string>;
+  /** IDs of VMs whose node reports that it cannot use their disks. */
+  readonly vmIdsWithFailedDisks: ReadonlySet<string>;
   /** IDs of VMs that are placed on the node. */
   vmIdsOnNode(nodeId: string): ReadonlySet<string>;
   /** Intent and placement, with the status from the placement's node. */
@@ -137,7 +139,7 @@ export interface StoreView extends KindView {
   /** Includes liveness and policy. */
   node(nodeId: string): Node | undefined;
   nodes(): readonly Node[];
-  /** Nodes that are lost, drained or removed. Usually there are few. */
+  /** Nodes that are lost, drained or removed, or whose drive is not well. Usually there are few. */
   nodesToLeave(): readonly Node[];
   /** `host:port` of all servers. */
   serverAddresses(): readonly string[];

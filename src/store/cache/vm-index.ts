@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from "node:util";
 import { addCount, addIn, deleteIn, setOrDelete } from "#base/maps.ts";
 import type { Node, NodeAllocation, NodeResources, VmShare } from "#model/cluster/node.ts";
 import { activeNodesOf } from "#model/vm/vm-assignments.ts";
-import { olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
+import { DISKS_DAMAGED, olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
 import { isUnproved } from "#model/vm/vm-intent.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import { effectiveSpecOf } from "#disks/rules/vm-volumes.ts";
@@ -17,6 +17,7 @@ import { createSpareImageIndex } from "./spare-images.ts";
 import type { StoredIntent, StoreView } from "./store-view.ts";
 import { DEFAULT_PROJECT, qualifiedName } from "#model/project.ts";
 import { holdsQuota, keptBytesOfVm, noUsage, usageOfVm } from "#model/quota.ts";
+import { isHaltedByDisk } from "#model/network/serving.ts";
 import { keysOfLabels } from "#model/network/selector-keys.ts";
 
 const startingStates: ReadonlySet<VmState> = new Set(["scheduled", "preparing", "starting"]);
@@ -174,6 +175,7 @@ function createPlaceIndex(intents: ReadonlyMap<string, StoredIntent>) {
   /** It has the items of `unplaced`, because `intents` changes before a VM is removed here. */
   const unplacedById = new Map<string, StoredIntent>();
   const starting = new Set<string>();
+  const withFailedDisks = new Set<string>();
 
   function setUnplaced(vmId: string, after: StoredIntent | undefined): void {
     const before = unplacedById.get(vmId);
@@ -186,6 +188,7 @@ function createPlaceIndex(intents: ReadonlyMap<string, StoredIntent>) {
     view: {
       unplacedVms: unplaced,
       startingVmIds: starting,
+      vmIdsWithFailedDisks: withFailedDisks,
       vmIdsOnNode: (nodeId: string) => idsByNode.get(nodeId) ?? noVms,
     },
     add(vm: Vm): void {
@@ -194,12 +197,14 @@ function createPlaceIndex(intents: ReadonlyMap<string, StoredIntent>) {
       if (nodeId === undefined) return setUnplaced(id, intents.get(id));
       addIn(idsByNode, nodeId, id);
       if (startingStates.has(vm.status.state)) starting.add(id);
+      if (isHaltedByDisk(vm.status) || vm.status.reason === DISKS_DAMAGED) withFailedDisks.add(id);
     },
     remove(vm: Vm): void {
       const { id } = vm.intent;
       const nodeId = vm.placement?.nodeId;
       if (nodeId === undefined) return setUnplaced(id, undefined);
       starting.delete(id);
+      withFailedDisks.delete(id);
       deleteIn(idsByNode, nodeId, id);
     },
   };

@@ -40,8 +40,8 @@ export async function findGuest(cluster: TestCluster): Promise<Guest> {
 }
 
 /** It reads the serial log itself, because no daemon may be running. */
-async function readLastWrite({ vm, own }: Guest): Promise<number> {
-  const tail = await readSerialTail(join(own.node.dataDirectory, "vms", vm.id));
+export async function readLastWrite({ vm, own }: Guest): Promise<number> {
+  const tail = await readSerialTail(own.pathOf(join(own.node.dataDirectory, "vms", vm.id)));
   return Number([...tail.matchAll(/at=(\d+)\./g)].at(-1)?.[1] ?? 0);
 }
 
@@ -50,10 +50,11 @@ export async function awaitWrites(guest: Guest, count: number, check = (): void 
   await waitFor(`write ${wanted}`, async () => (check(), (await readLastWrite(guest)) >= wanted));
 }
 
-/** Call this when the node of the copy has taken over from this guest. */
-export async function expectAllWrites(guest: Guest): Promise<void> {
+/** Call this when the node of the copy has taken over from this guest. @param lastRead for a log that is unreadable now */
+export async function expectAllWrites(guest: Guest, lastRead = 0): Promise<void> {
   const { vm, keeper } = guest;
-  const confirmed = await readLastWrite(guest);
+  const confirmed = Math.max(lastRead, await readLastWrite(guest).catch(() => 0));
+  assert.ok(confirmed > 0, "no write of the old guest is known");
   const { stdout } = await keeper.node.cli(["vm", "logs", vm.name]);
   const found = Number([...stdout.matchAll(/found=(\d+)\./g)].at(-1)?.[1]);
   assert.ok(found >= confirmed, `write ${confirmed} was confirmed, and the new guest has found ${found}`);

@@ -19,6 +19,8 @@ export interface MachineNetwork extends AsyncDisposable {
   address(machine: number): string;
   /** Prefix of commands that run on the machine. */
   prefix(machine: number): readonly string[];
+  /** This folder shows the files as the machine sees them. */
+  rootOf(machine: number): string;
   /** Drops all packets from `from` to `to` from now on. */
   lose(from: number, to: number): Promise<void>;
   /** Drops the connections that the machine has opened or opens to other nodes. It still answers their calls. */
@@ -157,6 +159,7 @@ export async function createMachineNetwork(machines: number): Promise<MachineNet
   return {
     address,
     prefix,
+    rootOf: (machine) => `/proc/${holders[machine]?.pid}/root`,
     lose: (from, to) => direct(from, to, nobody),
     loseCalls,
     loseSome,

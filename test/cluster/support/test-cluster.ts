@@ -214,6 +214,11 @@ export class ClusterMachine {
     return own.map(({ pid }) => pid);
   }
 
+  /** Returns the path under which the test finds a file of the machine, which may lie on one of its own mounts. */
+  pathOf(path: string): string {
+    return join(this.#network.rootOf(this.number), path);
+  }
+
   /** IDs of VMs that have files on it. Simulated ones have none. */
   vmDirectories(): Promise<readonly string[]> {
     return Array.fromAsync(glob("*", { cwd: join(this.node.dataDirectory, "vms") }));

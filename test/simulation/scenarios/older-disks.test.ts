@@ -137,16 +137,11 @@ describe("the last good disks", () => {
     assert.equal(scene.foundOn("own"), older);
   });
 
-  scenario("are those of the copy if the VM's own disk is missing, and the hints lead to them", TWO, async (scene) => {
+  scenario("are the VM's own if its disk is missing, and end when its copy has proved good", TWO, async (scene) => {
     const { first, second } = await scene.createCopiedVm();
     await scene.change("stop", "db");
     const [last] = contentsOn(first);
     scene.damage(first, "destroy");
-    await scene.change("start", "db");
-    await scene.expectVm("db", { errorCode: "DISK_MISSING" });
-    await assert.rejects(restoreOlderDisks(scene, "db"), { hint: "Stop it first: `blixard vm stop db --wait`." });
-    await scene.change("stop", "db");
-    await restoreOlderDisks(scene, "db");
     await scene.change("start", "db");
     assert.equal(scene.foundOn("own"), last);
     await assertWhole(scene, second);

@@ -154,12 +154,15 @@ for (const [kind, settings] of [
     const ops = await createNotifier(scene);
     await filesIn(scene).apply(file(1));
     const [guest = assert.fail()] = guestsOf(scene);
-    guest.failDisk({ reason: "disk_full", disk: "root", message: "no space" });
+    const { host } = scene.machine("node-1");
+    host.setDrive("full");
+    await scene.pass(1500);
+    guest.failDisk({ reason: "disk_full", disk: "root", message: "No space left on device" });
     await scene.pass(MINUTE_MS);
-    assert.match((await list(scene)).map(({ reason }) => reason).join(), /he host has no space left/);
-    guest.repairDisk();
+    assert.match((await list(scene)).map(({ reason }) => reason).join(), /No space left on device.* is halted/);
+    host.setDrive("well");
     await scene.pass(30_000);
-    assert.deepEqual(ops.notices(), ["+down", "-down"]);
+    assert.deepEqual(ops.notices(), ["+drive_failed", "-drive_failed"]);
   });
 
   scenario(`a ${kind} whose preparation never ends is a problem`, ALONE, async (scene) => {
@@ -185,9 +188,12 @@ scenario(
     await scene.vms.updateVm({ vm: "app", ...update });
     await scene.vms.restartVm({ vm: "app" });
     await scene.pass(MINUTE_MS);
-    guestsOf(scene)[0]?.failDisk({ reason: "disk_error", disk: "root", message: "broken" });
+    for (let crashes = 0; crashes < 3; crashes++) {
+      await scene.until("the guest", () => guestsOf(scene)[0]?.state === "ready");
+      await scene.endGuest("app", "panic");
+    }
     await scene.pass();
-    assert.deepEqual(ops.notices(), ["+release_failed", "+down"]);
+    assert.deepEqual(ops.notices(), ["+release_failed", "+crash_loop"]);
   },
 );
 

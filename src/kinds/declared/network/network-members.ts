@@ -24,6 +24,7 @@ import type { DerivedKind, KindView, ObjectOf } from "../../kind.ts";
 import { findPlaceInNetwork } from "./publication.ts";
 import { routeKind, schemesOf } from "./route.ts";
 import { serviceKind, serviceOf } from "./service.ts";
+import { isFailover } from "#model/vm/vm-placement.ts";
 
 export const memberKind: DerivedKind<NetworkMember> = {
   name: "network-member",
@@ -54,7 +55,7 @@ export const memberKind: DerivedKind<NetworkMember> = {
       nextNodeId: currentMigration(placement)?.toNodeId ?? "",
       ...health,
       isFormer: formerNetworkOf(stored) !== undefined,
-      hasFailedOver: placement?.move?.reason === "node_lost",
+      hasFailedOver: isFailover(placement?.move),
       passingServiceIds: [...passingServiceIds],
       failingServiceIds: [...failingServiceIds],
       busyServiceIds: [...busyServiceIds],

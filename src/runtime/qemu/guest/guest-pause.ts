@@ -2,7 +2,7 @@
  * Halts the processors of a guest and lets them run again: when a user pauses it, while it is saved, and when one of its
  * disks fails. `pause-state.ts` decides what that means.
  *
- * After a failed write of the host, QEMU halts the guest (`werror=stop`). It repeats the write when the guest resumes,
+ * After a failed write, flush or read of the host, QEMU halts the guest. It repeats the request when the guest resumes,
  * so nothing is lost. The guest resumes automatically when the disk works again, and is only reported as running if it
  * is not halted again. A guest that received the error instead would mount its file systems read-only.
  *

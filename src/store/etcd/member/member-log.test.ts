@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { closeSync, openSync, writeSync } from "node:fs";
 import { mkdtemp, readFile, rm, stat } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -19,7 +18,7 @@ test("a log is stored up to its limit, and its last lines are available", async 
   for (const line of lines) stream.write(`${line}\n`);
   stream.end("the end, without a newline");
   await finished(stream.resume());
-  log.close();
+  await log.flushed();
 
   assert.equal(log.lastLines().at(-1), "the end, without a newline");
   assert.equal(log.lastLines().at(-2), lines.at(-1));
@@ -32,7 +31,7 @@ test("a log is stored up to its limit, and its last lines are available", async 
   assert.equal((await stat(path)).mode & 0o777, 0o600);
 });
 
-test("a log that somebody deletes is written again, and no other file is closed", async (t) => {
+test("a log that somebody deletes is written again", async (t) => {
   const folder = await mkdtemp(join(tmpdir(), "blixard-log-"));
   t.after(() => rm(folder, { recursive: true }));
   const path = join(folder, "etcd.log");
@@ -40,13 +39,11 @@ test("a log that somebody deletes is written again, and no other file is closed"
   const stream = new PassThrough();
   log.follow(stream);
   stream.emit("data", Buffer.from("the first\n"));
+  await log.flushed();
   await rm(path);
   stream.emit("data", Buffer.from("a second\n"));
-  const other = openSync(join(folder, "other"), "w");
   stream.emit("data", Buffer.from("the third\n"));
-  writeSync(other, "still open");
-  closeSync(other);
-  log.close();
+  await log.flushed();
   assert.equal(await readFile(path, "utf8"), "the third\n");
 });
 
@@ -57,5 +54,5 @@ test("the last lines are available even if the log cannot be written", async () 
   stream.end("no space left on device\n");
   await finished(stream.resume());
   assert.deepEqual(log.lastLines(), ["no space left on device"]);
-  log.close();
+  await log.flushed();
 });

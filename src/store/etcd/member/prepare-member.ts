@@ -184,7 +184,6 @@ export async function prepareMember(options: MemberOptions, endpoint: EtcdEndpoi
       // The files may belong to a successor by now.
       if (isClosed) return;
       isClosed = true;
-      log.close();
       jail.close();
     },
   };

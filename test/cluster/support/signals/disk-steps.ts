@@ -35,16 +35,24 @@ async function repairCopy(scene: SignalScene): Promise<void> {
   await watch.expect(["metric blixard.vm.older_disks"]);
 }
 
-async function fillDisk({ cluster, watch, inDb }: SignalScene): Promise<void> {
-  cluster.machine(2).node.watch.expectError(/the host cannot write disk data of VM db/);
+/** It halts a VM with one copy, because `db` would be taken over before a metric could show that. */
+async function fillDisk(scene: SignalScene): Promise<void> {
+  const { cluster, watch, blixard } = scene;
+  const settings = "--image demo --memory 128MiB --disk name=data,size=16MiB,persistent --constraint machine=node-2";
+  await blixard(`vm create single ${settings} --wait`);
+  cluster.machine(2).node.watch.expectError(/the host cannot write disk data of VM/);
   const ballast = join(cluster.machine(2).node.dataDirectory, "vms", "ballast");
   await cluster.network.run(2, "sh", "-c", `head -c ${SMALL_DISK_BYTES} /dev/zero >${ballast} || true`);
   async function makeRoom(): Promise<void> {
     await watch.expect(["metric blixard.vm.disk.faults", "event blixard.vm.disk_fault"]);
     await cluster.network.run(2, "rm", ballast);
   }
-  await Promise.all([inDb("dd if=/dev/urandom of=/data/big bs=1M count=4 conv=fsync"), makeRoom()]);
+  const write = "vm exec single -- dd if=/dev/urandom of=/dev/sda bs=1M count=4 conv=fsync";
+  await Promise.all([cluster.machine(1).node.cli(write.split(" ")), makeRoom()]);
   await watch.expect(["span vm.await_disk"]);
+  await blixard("vm delete single --force --purge --wait");
+  // It may have written meanwhile, and later steps expect it on its first node.
+  if ((await hasCopy(scene)).status?.nodeId !== "node-2") await blixard("vm migrate db --to node-2 --wait");
 }
 
 /** A move to the node of its copy would send no disks. */

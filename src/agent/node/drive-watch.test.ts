@@ -1,0 +1,71 @@
+import assert from "node:assert/strict";
+import { test, type TestContext } from "node:test";
+import { Drive } from "#disks/memory/drive.ts";
+import { createManualClock } from "#test/support/manual-clock.ts";
+import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
+import { createDriveWatch } from "./drive-watch.ts";
+
+const IO_ERROR = { reason: "disk_error", message: "Input/output error" } as const;
+
+function startWatch(context: TestContext) {
+  const clock = createManualClock();
+  const stopped = new AbortController();
+  const drive = Object.assign(new Drive(), { delayMs: 0 });
+  const probeDrive = async () => {
+    await clock.delay(drive.delayMs);
+    await drive.awaitTurn(clock, stopped.signal);
+    return drive.writeError;
+  };
+  const options = { clock, telemetry: createMemoryTelemetry(), stopped: stopped.signal, onChange() {} };
+  const watch = createDriveWatch({ ...options, runtime: { probeDrive } });
+  watch.start();
+  context.after(() => stopped.abort());
+  const kindAfter = (seconds: number) => clock.advance(seconds * 1000).then(() => watch.fault?.kind);
+  return { drive, watch, kindAfter };
+}
+
+test("a drive that has failed is suspect for a minute, and for twice as long after a relapse", async (context) => {
+  const { drive, kindAfter } = startWatch(context);
+  for (const probationSeconds of [60, 120, 240, 240]) {
+    drive.state = "failing";
+    assert.equal(await kindAfter(2), "failing");
+    drive.state = "well";
+    assert.equal(await kindAfter(probationSeconds - 2), "suspect");
+    assert.equal(await kindAfter(4), undefined);
+  }
+});
+
+test("a full drive is well as soon as it has room", async (context) => {
+  const { drive, kindAfter } = startWatch(context);
+  drive.state = "full";
+  assert.equal(await kindAfter(2), "full");
+  drive.state = "well";
+  assert.equal(await kindAfter(2), undefined);
+});
+
+test("one write may take nine seconds, but not eleven", async (context) => {
+  const { drive, kindAfter } = startWatch(context);
+  drive.state = "hanging";
+  assert.equal(await kindAfter(9), undefined);
+  drive.state = "well";
+  assert.equal(await kindAfter(3), undefined);
+  drive.state = "hanging";
+  assert.equal(await kindAfter(12), "hanging");
+});
+
+test("a drive on which each write takes three seconds is slow", async (context) => {
+  const { drive, kindAfter } = startWatch(context);
+  drive.delayMs = 3000;
+  assert.equal(await kindAfter(8), undefined);
+  assert.equal(await kindAfter(8), "slow");
+});
+
+test("the error of one guest makes the drive only suspect, until a minute after that guest is gone", async (context) => {
+  const { watch, kindAfter } = startWatch(context);
+  watch.followGuest("vm-1", IO_ERROR);
+  assert.deepEqual(watch.fault, { kind: "suspect", message: IO_ERROR.message });
+  assert.equal(await kindAfter(100), "suspect");
+  watch.followGuest("vm-1", undefined);
+  assert.equal(await kindAfter(55), "suspect");
+  assert.equal(await kindAfter(10), undefined);
+});
