@@ -11,6 +11,7 @@ import { unusedFieldsOfTarget } from "#kinds/declared/backup/backup-target.ts";
 import { unusedFieldsOfNotifier } from "#kinds/declared/notifier.ts";
 import { redundancyText } from "#kinds/declared/volume.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
+import { nameInStackId } from "#model/stack.ts";
 import { isProjectKind, type Kind, nounOf, type ObjectOf, type SpecField } from "#kinds/kind.ts";
 import { isSet, readField } from "#kinds/spec.ts";
 import { readGivenVm, vmOf } from "#kinds/vm-settings.ts";
@@ -18,7 +19,7 @@ import { vmFieldEntries } from "#model/vm/vm-fields.ts";
 import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
 import { referencesIn } from "#kinds/secret-references.ts";
 import { labelsText } from "./labels-text.ts";
-import { objectPath, vmPath } from "./paths.ts";
+import { objectPath, stackPath, vmPath } from "./paths.ts";
 import type { Property } from "./property.ts";
 import { changeText } from "./time.ts";
 import { vmFieldText } from "./vm-texts.ts";
@@ -50,7 +51,7 @@ export function objectProperties(
     ["Generation", String(generation)],
     ["Created", changeText(created)],
     ["Changed", generation > 1 ? changeText(updated) : ""],
-    ["Applied from", appliedFrom],
+    ["Stack", nameInStackId(appliedFrom), stackPath(appliedFrom)],
   ];
 }
 

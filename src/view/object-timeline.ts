@@ -4,10 +4,11 @@ import { type TimelineEntry, TimelineEntrySchema } from "#gen/api/blixard/v1/exp
 import type { Change } from "#gen/api/blixard/v1/object_pb.ts";
 import { type Kind, nameOf, type ObjectOf } from "#kinds/kind.ts";
 import { describeObject } from "#kinds/object-errors.ts";
+import { nameInStackId } from "#model/stack.ts";
 
 export function explainObject(kind: Kind, object: ObjectOf): { summary: string; entries: TimelineEntry[] } {
   const { generation, created, updated, appliedFrom } = object.metadata;
-  const file = appliedFrom === "" ? "" : `, and was applied from ${appliedFrom}`;
+  const file = appliedFrom === "" ? "" : `, and belongs to stack ${nameInStackId(appliedFrom)}`;
   const warnings = (kind.warnings?.(object) ?? []).map((warning) => ` Warning: ${warning}`).join("");
   const now = kind.explain === undefined ? "" : ` ${kind.explain(object)}${warnings}`;
   return {

@@ -29,6 +29,10 @@ export function applyPath(id: string): string {
   return `/applies/${encodeURIComponent(id)}`;
 }
 
+export function stackPath(id: string): string {
+  return `/stacks/${encodeURIComponent(id)}`;
+}
+
 export function templatePath(name: string): string {
   return `/templates/${encodeURIComponent(name)}`;
 }

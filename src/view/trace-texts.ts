@@ -27,7 +27,7 @@ export function toWaterfallSpans(spans: readonly Span[], withAttributes: boolean
   return spans.map((span) => {
     const links = span.links.filter(({ relation, traceId }) => relation !== "origin" || !mentioned.has(traceId));
     for (const { traceId } of links) mentioned.add(traceId);
-    const service = (hasSeveralNodes && span.nodeId) || span.service;
+    const service = (hasSeveralNodes && span.nodeId) || span.stackService || span.service;
     const vm = vms.get(span.spanId);
     const name = hasSeveralVms && vm && vm !== vms.get(span.parentSpanId) ? `${nameOf(span)} (${vm})` : nameOf(span);
     return toWaterfallSpan({ ...span, name, links, service }, withAttributes);

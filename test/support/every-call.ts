@@ -88,7 +88,7 @@ export function linesFor({ cache }: Pick<ApiFixture, "cache">): readonly Line[] 
     ...calls("GetTemplate", { name: "saved" }),
     ...calls("ExplainVm ExplainNode ExplainGroup ExplainService SummarizeServices InspectNetwork"),
     ...calls("ExplainConnection", { host: "web", port: 80 }),
-    ...calls("ListApplies Export ListProblems ListTrash ReadLogs GetCaller"),
+    ...calls("ListApplies ListStacks Export ListProblems ListTrash ReadLogs GetCaller"),
     ...calls("GetApply", { id: applyId }),
     ...calls("UndoApply", { dryRun: true }),
     ...calls("GetTrace", { subject: { case: "traceId", value: TRACE_ID } }),

@@ -26,3 +26,15 @@ test("the last good apply can be undone, and one that has failed shows its cause
   await page.getByText("version 7 ended on worker-v7-a7c1").waitFor();
   assert.deepEqual(console.errors, []);
 });
+
+test("a stack shows its services by the names of the file, and leads to what runs them", async () => {
+  await using browser = await launchBrowser();
+  await using console = await openScriptedConsole(browser, shopScript);
+  const { page } = console;
+  await console.open("/stacks");
+  await page.getByText("1 running, 1 restarting, 1 absent").waitFor();
+  await page.getByRole("link", { name: "shop", exact: true }).click();
+  await page.getByRole("row", { name: /web running .*2 of 2 .*8080 → 80/ }).waitFor();
+  assert.match((await page.getByRole("link", { name: "VM db" }).getAttribute("href")) ?? "", /^\/vms\/db/);
+  assert.deepEqual(console.errors, []);
+});

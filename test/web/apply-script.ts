@@ -27,9 +27,38 @@ const failed = {
   firstChangeBack: 2,
 };
 
+const port = { hostAddress: "0.0.0.0", hostPort: 8080, targetPort: 80, protocol: "tcp" };
+const serving = { state: "running", health: "healthy", wantedCount: 2, servingCount: 2 };
+const stack = {
+  id: "set shop",
+  name: "shop",
+  origins: [{ host: "laptop", path: "/home/ada/shop/compose.yaml" }],
+  updated: { time: ago(10), caller: "user ada" },
+  volumes: ["shop-data"],
+  services: [
+    {
+      name: "web",
+      kind: "group",
+      object: "web",
+      status: { ...serving, ports: [port], urls: ["https://shop.example.com/"] },
+    },
+    {
+      ...{ name: "postgres", kind: "vm", object: "db", volumes: [{ source: "data", name: "shop-data" }] },
+      status: {
+        state: "restarting",
+        health: "unhealthy",
+        wantedCount: 1,
+        message: "the program failed with exit code 1",
+      },
+    },
+    { name: "admin", isSkipped: true, status: { state: "absent" } },
+  ],
+};
+
 export const applyScript: Script = {
   ListApplies: () => ({
     applies: [failed, { ...applied("a61f90c3d2", 600), state: ApplyState.SUCCEEDED, canBeUndone: true }],
   }),
+  ListStacks: () => ({ stacks: [stack] }),
   GetApply: () => ({ apply: failed, changes }),
 };

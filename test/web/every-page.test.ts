@@ -28,6 +28,7 @@ const views: readonly (readonly [path: string, reveal?: (page: Page) => Promise<
     "/snapshots",
     "/backups",
     "/trash",
+    ...["/stacks", "/stacks/set%20shop"],
     "/applies",
     "/applies/b7c1d20e44",
     "/vms/db/logs",

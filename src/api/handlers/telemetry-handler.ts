@@ -27,6 +27,7 @@ import type { NodePorts, ServerPorts } from "../ports.ts";
 import { createLogLevelHandler } from "./log-level-handler.ts";
 import { createProjectAges } from "./trace/earlier-projects.ts";
 import { gatherList, gatherTrace, joinHalves } from "./trace/gather-traces.ts";
+import { createStackNames } from "./trace/stack-names.ts";
 import { visibleSpans } from "./trace/visible-spans.ts";
 
 const TRACE_ID = /^(?!0{32})[0-9a-f]{32}$/;
@@ -163,19 +164,25 @@ export function createTelemetryHandler(ports: ServerPorts): ServiceImpl<typeof T
       // Spans of guests have no say in what else the caller sees.
       const spans = [...visibleSpans(ofNodes, principal, projectOfVm), ...ofGuests.filter((span) => fitting.has(span))];
       if (spans.length === 0) throw unknownTrace(traceId, silentNodes);
+      const { ofSpan } = createStackNames(cache.snapshot());
       const excess = ofGuests.length - MAXIMUM_GUEST_SPANS;
       return {
         traceId,
         logTraceId: trace.pair?.application.traceId ?? traceId,
-        spans: spans.toSorted((left, right) => Number(left.startTimeUnixNano - right.startTimeUnixNano)),
+        spans: spans
+          .map((span) => ({ ...span, stackService: ofSpan(span) }))
+          .toSorted((left, right) => Number(left.startTimeUnixNano - right.startTimeUnixNano)),
         droppedSpans: BigInt(trace.droppedSpans + Math.max(0, excess)),
         silentNodes,
       };
     },
     async searchTraces(request, { signal, values }) {
       const { traces, silentNodes, isPartial } = await gatherList(ports, queryOf(request, principalOf(values)), signal);
+      const { ofTrace } = createStackNames(cache.snapshot());
       return {
-        traces: traces.map(traceSummaryMapping.toWire),
+        traces: traces.map((trace) =>
+          traceSummaryMapping.toWire({ ...trace, stackService: ofTrace(trace) || undefined }),
+        ),
         silentNodes: withNodesThatAreDown(silentNodes),
         partial: isPartial,
       };

@@ -17,7 +17,7 @@ import {
   recogniseStack,
   requireOwnName,
 } from "../stacks/recognise-stack.ts";
-import { objectPathsOf, serviceOf } from "../stacks/service-of.ts";
+import { describeServices, objectPathsOf, serviceOf } from "../stacks/service-of.ts";
 import { localPathOf, stackIdOf, workloadPathOf } from "../stacks/stack-objects.ts";
 import type { DeclaredObject, Planning, StackPlan } from "./steps.ts";
 
@@ -123,7 +123,7 @@ export function claimTaken(
   project: string,
 ): BlixardError {
   const names = header.compose && holder.project === project ? serviceOf(view, holder) : undefined;
-  if (header.compose === undefined || !names?.service) return valueTaken(claim, holder, project);
+  if (header.compose === undefined || names?.services[0] === undefined) return valueTaken(claim, holder, project);
   const id = stackIdOf(view, holder) ?? "";
   const other = stack.ids.has(id)
     ? undefined
@@ -132,7 +132,7 @@ export function claimTaken(
     other !== undefined &&
     header.compose.nameSource !== StackNameSource.CHOSEN &&
     kinshipOf(other, { header, services: stack.services }) !== "none";
-  const by = `service ${names.service}${other === undefined ? "" : ` of stack ${names.stack}`}`;
+  const by = describeServices(names);
   return new BlixardError("VALUE_TAKEN", `${claim.description} is already used by ${by}`, {
     field: claim.field,
     hint: mayBeRenamed ? renamingHint(names.stack, header.compose.name) : (claim.hint ?? "Choose another one."),

@@ -3,6 +3,7 @@ import { hash } from "node:crypto";
 import type { ProblemEvidence } from "#gen/api/blixard/v1/problem_pb.ts";
 import type { EvidenceQuery } from "#model/log/log-query.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import type { ServiceNames } from "../stacks/service-of.ts";
 
 /** docs/how-to/problems.md describes each kind. */
 export type ProblemKind =
@@ -80,6 +81,8 @@ export interface Finding extends Identity {
   /** It follows from the loss of one of these nodes, if one is down, or from the failure of its drive. */
   readonly nodeIds?: readonly (string | undefined)[] | undefined;
   readonly evidence?: EvidenceQuery | undefined;
+  /** Its subject comes from a Compose file. */
+  readonly names?: ServiceNames | undefined;
   /** It was stored with the failure. */
   readonly storedEvidence?: ProblemEvidence | undefined;
 }

@@ -33,6 +33,7 @@ import { isOfPresentProject } from "./list-problems.ts";
 import { createNodeQuestions, type ProblemPorts } from "./node-questions.ts";
 import { indexFindings, openProblemsOf, planProblems } from "./plan-problems.ts";
 import { QUORUM_GRACE_MS, quorumProblem } from "./quorum-problem.ts";
+import { withServiceNames } from "./to-problem.ts";
 
 export interface ProblemReconcilerOptions {
   readonly nodeId: string;
@@ -150,7 +151,8 @@ async function findAll(
     ...findApplyProblems(survey),
     ...withFailedApplies(survey, [...ofVms, ...ofObjects]),
   ];
-  return withFailedDrives(survey, withLostNodes(survey, findings, moved), rescued);
+  const all = withFailedDrives(survey, withLostNodes(survey, findings, moved), rescued);
+  return all.map((finding) => withServiceNames(survey.view, finding));
 }
 
 /** Nobody could store the loss of the quorum while it lasted. */

@@ -2,12 +2,21 @@
 import { create } from "@bufbuild/protobuf";
 import { type Problem, ProblemSchema, ProblemSeverity } from "#gen/api/blixard/v1/problem_pb.ts";
 import { withCommandsIn } from "#model/project.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
 import { inProject } from "#view/paths.ts";
 import { optionalTimeToMessage } from "#wire/common-codec.ts";
+import { describeServices, serviceOf } from "../stacks/service-of.ts";
 import { type Finding, problemIdOf, sentences } from "./finding.ts";
 
 /** Texts quote guests and nodes, which are not trusted. */
 export const MAXIMUM_TEXT_LENGTH = 1_000;
+
+/** Adds the names that the user has written to a finding about an object of a Compose file. */
+export function withServiceNames(view: StoreView, finding: Finding): Finding {
+  const { subject, project, title } = finding;
+  const names = serviceOf(view, { ...subject, project });
+  return names === undefined ? finding : { ...finding, names, title: `${title} (${describeServices(names)})` };
+}
 
 export function toProblem(finding: Omit<Finding, "graceMs">): Problem {
   const { kind, project, subject, traceId = "" } = finding;
@@ -24,6 +33,8 @@ export function toProblem(finding: Omit<Finding, "graceMs">): Problem {
     advice: text(finding.advice),
     startTime: optionalTimeToMessage(finding.sinceMs),
     traceId,
+    stack: finding.names?.stack ?? "",
+    services: [...(finding.names?.services ?? [])],
     path: inProject(finding.path, project),
   });
 }

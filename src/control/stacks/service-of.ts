@@ -1,25 +1,30 @@
-/** The one lookup from an object of the cluster to the names that its user has written. Pure. */
-import type { StackService } from "#gen/api/blixard/v1/stack_pb.ts";
+/** The one lookup between the objects of the cluster and the names that their user has written. Pure. */
+import type { Stack, StackService } from "#gen/api/blixard/v1/stack_pb.ts";
+import { BlixardError } from "#base/errors.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
 import type { ObjectName } from "#kinds/kind.ts";
+import { describe, listFirst } from "#model/names.ts";
 import { MAIN_PROGRAM } from "#model/program-names.ts";
-import { nameInStackId } from "#model/stack.ts";
+import { comparableName, namedLike, nameInStackId } from "#model/stack.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import { guessServiceName } from "./guess-services.ts";
-import { findRecord } from "./read-stacks.ts";
+import { guessServiceName, isFromCompose } from "./guess-services.ts";
+import { describeStack, findRecord, findStacks } from "./read-stacks.ts";
 import { findWorkload, isWorkload, localPathOf, stackIdOf, workloadPathOf } from "./stack-objects.ts";
 
-export interface ServiceName {
+export interface ServiceNames {
   readonly stack: string;
-  /** Empty: the object is there for the whole stack, or for several services. */
-  readonly service: string;
+  /** It is empty if the object is there for the whole stack. */
+  readonly services: readonly string[];
 }
 
+const NAMED_SERVICES = 5;
+
 /**
- * A member of a group and the run of a job count as their owner. Returns undefined for an object without a stack.
- * @param program of a VM. Default: the main one
+ * A member of a group and the run of a job count as their owner. Returns undefined unless the object comes from a Compose
+ * file, because the user of a TOML file has written the object's own name.
+ * @param program of a VM. Default: all of them
  */
-export function serviceOf(view: StoreView, given: ObjectName, program = ""): ServiceName | undefined {
+export function serviceOf(view: StoreView, given: ObjectName, program?: string): ServiceNames | undefined {
   const { project } = given;
   const owner = given.kind === "vm" ? view.findVm(given.name, project)?.intent.owner : undefined;
   const object = owner === undefined ? given : { kind: owner.kind, project, name: owner.name };
@@ -27,16 +32,26 @@ export function serviceOf(view: StoreView, given: ObjectName, program = ""): Ser
   if (id === undefined || id === "") return undefined;
   const record = findRecord(view, project, id);
   const stack = record?.stack.name ?? nameInStackId(id);
-  const known = [...(record?.stack.services ?? []), ...(record?.formerServices ?? [])];
-  const path = localPathOf(object);
+  const [current, path] = [record?.stack.services ?? [], localPathOf(object)];
+  const former = record?.formerServices ?? [];
   if (!isWorkload(object)) {
-    const [only = "", second] = new Set(known.filter((each) => hasObject(each, path)).map(({ name }) => name));
-    return { stack, service: second === undefined ? only : "" };
+    const users = [current, former].map((some) => some.filter((each) => objectPathsOf(each).includes(path)));
+    const names = users.find(({ length }) => length > 0)?.map(({ name }) => name);
+    return record?.stack.isCompose === true ? { stack, services: [...new Set(names)] } : undefined;
   }
-  const own = program === MAIN_PROGRAM ? "" : program;
-  const service = known.find((each) => workloadPathOf(each) === path && each.program === own)?.name;
-  const workload = service === undefined ? findWorkload(view, object) : undefined;
-  return { stack, service: service ?? (workload === undefined ? object.name : guessServiceName(workload, own)) };
+  const workload = findWorkload(view, object);
+  if (workload === undefined || !isFromCompose(workload)) return undefined;
+  const known = [...current, ...former].filter((each) => workloadPathOf(each) === path);
+  const services = workload.programs
+    .filter(({ name }) => program === undefined || program === (name || MAIN_PROGRAM))
+    .map(({ name }) => known.find((each) => each.program === name)?.name ?? guessServiceName(workload, name));
+  return { stack, services };
+}
+
+/** `service web of stack shop` */
+export function describeServices({ stack, services }: ServiceNames): string {
+  const noun = services.length === 1 ? "service" : "services";
+  return services.length === 0 ? `stack ${stack}` : `${noun} ${listFirst(services, NAMED_SERVICES)} of stack ${stack}`;
 }
 
 /** Returns the paths of the objects that exist for a service, besides its workload. */
@@ -44,6 +59,26 @@ export function objectPathsOf({ objects, volumes }: StackService): readonly stri
   return [...objects, ...volumes.map(({ name }) => ({ kind: volumeKind.name, name }))].map(localPathOf);
 }
 
-function hasObject(service: StackService, path: string): boolean {
-  return objectPathsOf(service).includes(path);
+/**
+ * Finds a service of a Compose project.
+ * @param name `web`, `shop-web` or `shop/web`
+ * @throws BlixardError STACK_CONFLICT if several stacks have it
+ */
+export function findService(
+  view: StoreView,
+  project: string,
+  name: string,
+): { readonly stack: Stack; readonly service: StackService } | undefined {
+  const all = findStacks(view, project)
+    .filter(({ record }) => record.stack.isCompose)
+    .map((found) => describeStack(view, found))
+    .flatMap((stack) => stack.services.map((service) => ({ stack, service })));
+  const meant = namedLike(all, name, ({ stack, service }) => [service.name, `${stack.name}/${service.name}`]);
+  const running = meant.filter(({ service }) => service.kind !== "");
+  const [first, second] = running.length > 0 ? running : meant;
+  if (name === "" || second === undefined) return name === "" ? undefined : first;
+  const names = meant.map(({ stack, service }) => comparableName(`${stack.name}-${service.name}`));
+  throw new BlixardError("STACK_CONFLICT", `several stacks have a service ${describe(name)}`, {
+    hint: `Write one of these: ${listFirst(names, NAMED_SERVICES)}.`,
+  });
 }

@@ -69,6 +69,7 @@ export function stackIdOf(view: StoreView, object: ObjectName): string | undefin
   const { project, name } = object;
   const kind = kindNamed(object.kind);
   if (kind !== undefined) return view.object(kind, project, name)?.metadata.appliedFrom;
+  if (!["vm", "image", "template"].includes(object.kind)) return undefined;
   const found =
     object.kind === "vm" ? view.findVm(name, project)?.intent : view.images.get(qualifiedName(object))?.value;
   return found && (found.appliedFrom ?? "");

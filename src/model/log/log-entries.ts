@@ -102,8 +102,10 @@ function entriesOfRecord(content: string, { id, name, version }: PresentVm): rea
   return [{ timeMs, vmId: id, vmName: name, version, origin: "otlp", severity, text, traceId, spanId, attributes }];
 }
 
-function programOf({ origin, program, attributes }: LogEntry): string | undefined {
-  return origin === "output" ? (program ?? MAIN_PROGRAM) : attributes["service.name"];
+function programOf({ origin, program, attributes, vmName }: LogEntry): string | undefined {
+  if (origin === "output") return program ?? MAIN_PROGRAM;
+  const name = attributes["service.name"];
+  return name === vmName ? MAIN_PROGRAM : name;
 }
 
 /** The search is for plain text, because a user's regular expression could take any time. */

@@ -38,6 +38,8 @@ export interface LogEntry extends LogRecord {
   readonly origin: string;
   /** Only output of a VM with several programs has it. */
   readonly program?: string | undefined;
+  /** A server adds it to the output of a Compose service. */
+  readonly service?: string | undefined;
 }
 
 /** `LogFilter` of the API explains the fields. */

@@ -32,6 +32,8 @@ export interface TraceQuery extends TraceScope {
 
 /** Summarizes one project's part of a trace. Names are those of its first span. */
 export interface TraceSummary {
+  /** Only the answer of a server has it. */
+  readonly stackService?: string | undefined;
   readonly traceId: string;
   readonly project: string;
   readonly name: string;

@@ -17,9 +17,9 @@ export function isError({ severity }: LogEntry): boolean {
 }
 
 /** A line of output names its severity itself. */
-export function entryText({ origin, severity, text, program }: LogEntry): string {
+export function entryText({ origin, severity, text, program, service }: LogEntry): string {
   if (origin === NOTICE) return `… ${text} …`;
-  if (program !== undefined) return `${program} | ${text}`;
+  if (program !== undefined) return `${service ?? program} | ${text}`;
   return origin === "otlp" && severity !== "" ? `${severity.toUpperCase()} ${text}` : text;
 }
 

@@ -27,6 +27,7 @@ import { Link } from "./parts/link.tsx";
 import { Clock, CommandLine, Empty, Waiting } from "./parts/parts.tsx";
 import { Results } from "./parts/results.tsx";
 import { ProblemsPage } from "./problem/problems-page.tsx";
+import { StackPage, StacksPage } from "./stack/stack-pages.tsx";
 import { TracesPage } from "./trace/trace-list.tsx";
 import { TracePage } from "./trace/trace-page.tsx";
 import { CreatePage } from "./vm/create-page.tsx";
@@ -46,6 +47,7 @@ const pages = new Map<string, FunctionComponent<{ readonly search: string }>>([
   ["snapshots", SnapshotsPage],
   ["backups", BackupsPage],
   ["trash", TrashPage],
+  ["stacks", StacksPage],
   ["applies", AppliesPage],
   ["traces", TracesPage],
   ["nodes", NodesPage],
@@ -106,6 +108,7 @@ function pageOf({ parts, search }: Address): ComponentChildren {
   if (name !== undefined) {
     if (noun === "nodes") return <NodePage id={name} search={search} />;
     if (noun === "traces") return <TracePage traceId={name} />;
+    if (noun === "stacks") return <StackPage id={name} />;
     if (noun === "applies") return <ApplyPage id={name} />;
     if (noun === "backups") return <BackupPage id={name} />;
     if (noun === "templates") return <TemplatePage name={name} />;

@@ -62,6 +62,7 @@ const unaryMethods: readonly DescMethodUnary[] = [
   BackupService.method.createBackup,
   BackupService.method.verifyBackup,
   BackupService.method.restoreBackup,
+  ApplyService.method.listStacks,
   ApplyService.method.listApplies,
   ApplyService.method.getApply,
   ApplyService.method.undoApply,

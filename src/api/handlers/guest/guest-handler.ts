@@ -25,13 +25,13 @@ import {
 } from "#gen/api/blixard/v1/guest_pb.ts";
 import { vmHasNoNode } from "#model/not-found.ts";
 import { MAXIMUM_GUEST_DATA_BYTES } from "#model/vm/guest-command.ts";
-import { findVm } from "#store/cache/find.ts";
 import { fromRpcError, translateRpcErrors } from "#wire/rpc-error.ts";
 import { callKey } from "../../call/call.ts";
 import type { Pace } from "../../call/guest-traffic.ts";
 import type { NodePorts, ServerPorts } from "../../ports.ts";
 import { limitData, readStart } from "../streamed-requests.ts";
 import { execCommand, signalCommand } from "./exec-command.ts";
+import { findGuest } from "./find-guest.ts";
 import { readFiles, writeFiles } from "./transfer-files.ts";
 import { findPortTarget } from "#control/network/find-port-target.ts";
 import { connectPort } from "./connect-port.ts";
@@ -66,18 +66,20 @@ export function createNodeGuestHandler(ports: NodePorts): GuestCalls {
 export function createGuestHandler(ports: ServerPorts): ServiceImpl<typeof GuestService> {
   const local = createNodeGuestHandler(ports);
 
-  function locate(vm: string, project: string, signal: AbortSignal) {
-    const { intent, placement } = findVm(ports.cache.snapshot(), vm, project);
+  function locate(name: string, project: string, signal: AbortSignal) {
+    const { vm, program } = findGuest(ports.cache.snapshot(), project, name);
+    const { intent, placement } = vm;
     if (placement?.nodeId === undefined) throw vmHasNoNode(intent.name);
     const isHere = placement.nodeId === ports.nodeId;
     const calls: GuestCalls = isHere ? local : ports.nodeClient(NodeGuestService, placement.nodeId, signal);
-    return { vmId: intent.id, calls, context: { signal, timeoutMs: 0 } };
+    return { vmId: intent.id, program, calls, context: { signal, timeoutMs: 0 } };
   }
 
   async function* exec(requests: AsyncIterable<ExecRequest>, { signal }: CallContext): AsyncGenerator<ExecResponse> {
     const { first, start, rest } = await readStart(requests);
-    const { vmId, calls, context } = locate(start.vm, first.project, signal);
-    const message = { case: "start", value: { ...start, vm: vmId } } as const;
+    const { vmId, program, calls, context } = locate(start.vm, first.project, signal);
+    const command = start.command && { ...start.command, program: start.command.program || program };
+    const message = { case: "start", value: { ...start, vm: vmId, command } } as const;
     yield* withOwnErrors(calls.exec(streamOf({ ...first, message }, rest), context), signal);
   }
 
@@ -91,13 +93,16 @@ export function createGuestHandler(ports: ServerPorts): ServiceImpl<typeof Guest
     runCommand: (request, context) =>
       collectOutput(exec(requestsOf(request), context), request, context.values.get(callKey)?.pace),
     async *readFiles(request, { signal }) {
-      const { vmId, calls, context } = locate(request.vm, request.project, signal);
-      yield* withOwnErrors(calls.readFiles({ ...request, vm: vmId }, context), signal);
+      const { vmId, program, calls, context } = locate(request.vm, request.project, signal);
+      yield* withOwnErrors(
+        calls.readFiles({ ...request, vm: vmId, program: request.program || program }, context),
+        signal,
+      );
     },
     async writeFiles(requests, { signal }) {
       const { first, start, rest } = await readStart(requests);
-      const { vmId, calls, context } = locate(start.vm, first.project, signal);
-      const message = { case: "start", value: { ...start, vm: vmId } } as const;
+      const { vmId, program, calls, context } = locate(start.vm, first.project, signal);
+      const message = { case: "start", value: { ...start, vm: vmId, program: start.program || program } } as const;
       return translateRpcErrors(() => calls.writeFiles(streamOf({ ...first, message }, rest), context));
     },
     async *connectPort(requests, { signal }) {

@@ -2,12 +2,20 @@
 import type { ServiceImpl } from "@connectrpc/connect";
 import { NodeLogService } from "#gen/api/blixard/node/v1/log_pb.ts";
 import type { LogService } from "#gen/api/blixard/v1/log_pb.ts";
+import { serviceOf } from "#control/stacks/service-of.ts";
 import { projectKind } from "#kinds/declared/project.ts";
 import { isGone } from "#model/cluster/node.ts";
 import { createPageBuilder, cursorAfter, cursorAtEnd, entriesOfPage } from "#model/log/log-page.ts";
-import { type LogDeletion, type LogQuery, logQueryLimits, type PresentVm } from "#model/log/log-query.ts";
+import {
+  type LogDeletion,
+  type LogEntry,
+  type LogQuery,
+  logQueryLimits,
+  type PresentVm,
+} from "#model/log/log-query.ts";
 import { invalid } from "#model/names.ts";
 import { projectNotFound } from "#model/not-found.ts";
+import { MAIN_PROGRAM } from "#model/program-names.ts";
 import { earlierStays } from "#model/vm/vm-log.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -48,7 +56,8 @@ export function createLogHandler(ports: ServerPorts): ServiceImpl<typeof LogServ
       const projectId = idOfProject(view, project);
       const source = findLogSource(view, project, request.name);
       const pageSize = Math.min(request.pageSize || Infinity, logQueryLimits.pageSize);
-      const query = { projectId, filter: parseFilter(request), cursor, pageSize };
+      const filter = parseFilter(request);
+      const query = { projectId, filter: { ...filter, program: filter.program ?? source.program }, cursor, pageSize };
       const { page, hasDeletedVms, ...lacks } = await searchNodes(ports, source, query, signal);
       if (!source.exists && !hasDeletedVms && !cursor.hasBegun) {
         throw logSourceNotFound(source, project, lacks.silentNodeIds);
@@ -59,7 +68,9 @@ export function createLogHandler(ports: ServerPorts): ServiceImpl<typeof LogServ
       return {
         ...lacks,
         name: source.name,
-        entries: entriesOfPage(page, cursor).map(entryMapping.toWire),
+        entries: withServices(ports.cache.snapshot(), project, source, entriesOfPage(page, cursor)).map(
+          entryMapping.toWire,
+        ),
         hasMore: page.horizon !== undefined,
         cursor: encodeCursor(cursorAfter(page, cursor)),
         ...(cursor.isBackward && !cursor.hasBegun && { followCursor: encodeCursor(cursorAtEnd(page, startTimeMs)) }),
@@ -77,6 +88,27 @@ export function createLogHandler(ports: ServerPorts): ServiceImpl<typeof LogServ
       return { vmCount, silentNodeIds };
     },
   };
+}
+
+/** A deleted member is known only by the group or the job that was asked for. */
+function withServices(
+  view: StoreView,
+  project: string,
+  { deleted }: LogSource,
+  entries: readonly LogEntry[],
+): readonly LogEntry[] {
+  const known = new Map<string, string | undefined>();
+  return entries.map((entry) => {
+    const { vmName, origin, program = MAIN_PROGRAM } = entry;
+    // A node is not trusted to name a service.
+    if (origin !== "output") return { ...entry, service: undefined };
+    const object = deleted?.ownerId === undefined ? { kind: "vm", name: vmName } : deleted;
+    const service = known.getOrInsertComputed(
+      `${object.name} ${program}`,
+      () => serviceOf(view, { ...object, project }, program)?.services[0],
+    );
+    return { ...entry, service };
+  });
 }
 
 function idOfProject(view: StoreView, project: string): string {

@@ -18,7 +18,7 @@ export const vmExec = defineCommand({
   description:
     "The guest gets the words exactly as they are given; no shell interprets them. The exit code is the command's: 128 plus the signal if one ends it, 124 after --timeout, and 255 if the connection is lost. When `blixard vm exec` ends early, the command and all that it has started are killed. The command gets this trace in TRACEPARENT. Without Blixard's guest agent, it uses SSH, and needs what `blixard vm ssh` needs.",
   arguments: {
-    vm: vmArgument,
+    vm: { ...vmArgument, description: "Name or ID of the VM, or name of a service of a Compose file." },
     command: { description: "The command and its arguments, after `--`.", variadic: true, forGuest: true },
   },
   options: {

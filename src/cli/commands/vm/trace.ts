@@ -86,6 +86,9 @@ export function listLines(
     { title: "DURATION", align: "right", value: durationText },
     { title: "SPANS", align: "right", value: ({ spans }) => String(spans) },
     isOfOneVm ? { title: "SERVICE", value: ({ service }) => service } : { title: "VM", value: ({ vmName }) => vmName },
+    ...(isOfOneVm || traces.every(({ stackService }) => stackService === undefined)
+      ? []
+      : [{ title: "SERVICE", value: ({ stackService = "" }: TraceSummary) => stackService }]),
     { title: "ROUTE", value: ({ route }) => (isOfOneVm ? "" : route) },
     { title: "NAME", value: ({ name, failed }) => `${shortName(name)}${failed ? " (failed)" : ""}` },
   ];

@@ -10,6 +10,7 @@ import { ApplyFailureSchema, ApplyState } from "#gen/api/blixard/v1/apply_pb.ts"
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import { applySubject } from "#view/apply-texts.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
+import { describeServices, serviceOf } from "../../stacks/service-of.ts";
 import { ownerOf } from "../plan-owners.ts";
 import { authorshipOf } from "./authorship.ts";
 import { type ApplyContext, type Goal, intervalMsOf, type PhaseResult } from "./context.ts";
@@ -51,7 +52,10 @@ async function runPhases(context: ApplyContext): Promise<void> {
 async function fail(context: ApplyContext, failure: Failure, { goal, rollsBack }: PhaseResult): Promise<void> {
   const { journal, clock, logger } = context;
   const { apply, header, earlierCount } = journal.record();
-  const { message, code = "APPLY_FAILED", hint = "", log, project = "" } = failure;
+  const { code = "APPLY_FAILED", hint = "", log, project = "" } = failure;
+  const [kind = "", name = ""] = log?.source.split("/") ?? [];
+  const names = serviceOf(context.view(), { kind, project, name });
+  const message = names === undefined ? failure.message : `${failure.message} (${describeServices(names)})`;
   const details = { logSource: log?.source ?? "", logVersion: log?.version ?? 0, time: timeToMessage(clock.now()) };
   const stored = create(ApplyFailureSchema, { message, code, hint, project, ...details });
   logger.warn(`apply ${apply.id} of ${applySubject(apply)} has failed: ${message}`, {});

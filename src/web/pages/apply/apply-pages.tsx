@@ -1,7 +1,7 @@
 /** The applies of a project, and one of them with its changes. */
 import { type Apply, ApplyService, ApplyState, type PlannedChange } from "#gen/api/blixard/v1/apply_pb.ts";
 import { isRunning } from "#kinds/apply-state.ts";
-import { applyProperties, applyReason, applyStateName, applyTitle } from "#view/apply-texts.ts";
+import { applyProperties, applyReason, applyStateName, applySubject, applyTitle } from "#view/apply-texts.ts";
 import { applyPath, tracePath } from "#view/paths.ts";
 import { commandInProject } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
@@ -26,9 +26,10 @@ export function AppliesPage() {
     },
   );
   const changes = useChanges(list.reload);
-  const last = list.value?.items.find(({ canBeUndone }) => canBeUndone);
+  const isLastOfStack = (apply: Apply): boolean =>
+    apply === list.value?.items.find(({ canBeUndone, stackId }) => canBeUndone && stackId === apply.stackId);
   const columns: readonly Column<Apply>[] = [
-    { title: "File", kind: "name", cell: (apply) => <Link href={applyPath(apply.id)}>{applyTitle(apply)}</Link> },
+    { title: "Stack", kind: "name", cell: (apply) => <Link href={applyPath(apply.id)}>{applyTitle(apply)}</Link> },
     { title: "Result", cell: (apply) => <ApplyMark apply={apply} /> },
     { title: "Author", shownFrom: "medium", cell: ({ created }) => created?.caller ?? "" },
     { title: "Began", shownFrom: "medium", cell: ({ created }) => <Time at={created?.time} /> },
@@ -36,7 +37,7 @@ export function AppliesPage() {
     changesColumn(
       changes,
       ({ id }) => `apply ${id}`,
-      (apply: Apply) => (apply === last ? [undoing(apply)] : []),
+      (apply: Apply) => (isLastOfStack(apply) ? [undoing(apply)] : []),
     ),
   ];
   return (
@@ -137,10 +138,11 @@ export function ApplyPage({ id }: { readonly id: string }) {
   );
 }
 
-function undoing({ id, file }: Apply): Change {
+function undoing(undone: Apply): Change {
+  const [{ id }, subject] = [undone, applySubject(undone)];
   return {
     method: ApplyService.method.undoApply,
-    title: `Undo this apply of ${file}?`,
+    title: `Undo this apply of ${subject}?`,
     consequence:
       "All that it has changed returns to its earlier settings, and what it has created is deleted. Data stays, and jobs do not run.",
     command: () => commandInProject("undo", id),
@@ -149,7 +151,7 @@ function undoing({ id, file }: Apply): Change {
     async run({ applies }, { operationId }) {
       const { apply } = await applies.undoApply({ id, operationId });
       return {
-        text: `The apply of ${file} is being undone.`,
+        text: `The apply of ${subject} is being undone.`,
         link: apply && ["Show how it goes", applyPath(apply.id)],
       };
     },

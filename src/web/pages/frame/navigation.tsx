@@ -32,6 +32,7 @@ const kindGroups: Readonly<Record<string, Group>> = {
 const links: readonly Entry[] = [
   ["", "/", "Overview"],
   ["", "/problems", "Problems"],
+  ["", "/stacks", "Stacks"],
   ["", "/applies", "Applies"],
   ["", "/traces", "Traces"],
   ["Compute", "/vms", "VMs"],

@@ -213,7 +213,7 @@ const columns: readonly Column<TraceSummary>[] = [
   },
   vmColumn,
   { title: "Route", shownFrom: "wide", cell: ({ route }) => route },
-  { title: "Service", shownFrom: "wide", cell: ({ service }) => service },
+  { title: "Service", shownFrom: "wide", cell: ({ service, stackService }) => stackService ?? service },
   { title: "Steps", kind: "number", shownFrom: "wide", cell: ({ spans }) => spans },
   { title: "Duration", kind: "number", cell: durationText },
   { title: "Began", shownFrom: "medium", cell: (trace) => <Began at={trace} /> },

@@ -77,7 +77,7 @@ export type Metadata = Message<"blixard.v1.Metadata"> & {
   updated?: Change | undefined;
 
   /**
-   * The file or folder from which `blixard apply` last wrote the object. Empty if it never did.
+   * The ID of the stack whose apply has created the object. Empty: it belongs to none.
    *
    * @generated from field: string applied_from = 8;
    */
