@@ -26,7 +26,7 @@ export const logs = defineCommand({
   arguments: {
     name: {
       description:
-        "Name of a group, a job, a service or a VM, which are tried in this order. Write service/NAME or vm/NAME to choose. A service of a Compose file has its own name, such as web, or shop-web if several stacks have one.",
+        "Name of a group, a job, a service, a VM, or a service of a Compose file such as web or shop-web. They are tried in this order. Write service/NAME or vm/NAME to choose.",
       complete: "logs",
     },
   },

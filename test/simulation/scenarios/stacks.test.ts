@@ -1,0 +1,143 @@
+/** The cluster knows the services of a Compose file by their names, while they run, fail and are applied in part. */
+import assert from "node:assert/strict";
+import { create } from "@bufbuild/protobuf";
+import { findGuest } from "#api/handlers/guest/find-guest.ts";
+import { createStackNames } from "#api/handlers/trace/stack-names.ts";
+import { messagesOf } from "#cli/commands/apply/send-files.ts";
+import { convertCompose } from "#cli/compose/convert.ts";
+import { describeServices } from "#cli/compose/describe-services.ts";
+import { loadProject } from "#cli/compose/read/load-project.ts";
+import { Report } from "#cli/compose/read/value.ts";
+import { selectServices } from "#cli/compose/select-services.ts";
+import { listProblems } from "#control/problems/list-problems.ts";
+import { ApplyHeaderSchema } from "#gen/api/blixard/v1/apply_pb.ts";
+import { GuestService } from "#gen/api/blixard/v1/guest_pb.ts";
+import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
+import { LogService } from "#gen/api/blixard/v1/log_pb.ts";
+import { StackNameSource } from "#gen/api/blixard/v1/stack_pb.ts";
+import { SpanSchema } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { entryText } from "#view/log/log-texts.ts";
+import { importRequests } from "../workload/object-operations.ts";
+import { runPrograms } from "../world/run-programs.ts";
+import { filesIn } from "./apply-steps.ts";
+import { type Scene, scenario } from "./scene.ts";
+
+const ONE = { nodes: 1 };
+const SHOP = `name: shop
+x-blixard: { memory: 256MiB, copies: 1 }
+services:
+  nginx: { image: app, volumes: [media:/media] }
+  my_web: { image: app, volumes: [media:/srv] }
+  worker: { image: app, depends_on: [nginx], x-blixard: { canary: 0s } }
+  report: { image: app, x-blixard: { schedule: "0 3 * * *" } }
+volumes: { media: { x-blixard: { size: 64MiB } } }
+`;
+
+async function startShop(scene: Scene) {
+  runPrograms(scene.cluster);
+  const [image = {}] = importRequests("app", "default");
+  Object.assign(image.message?.value ?? {}, { name: "shop-app" });
+  await scene.client(ImageService).importImage(ReadableStream.from([image]));
+  const { applies, ended } = filesIn(scene);
+
+  async function up(text: string, only?: readonly string[]) {
+    const request = {
+      files: [{ path: "/nowhere/compose.yaml", text }],
+      environment: {},
+      envFiles: [],
+      profiles: [],
+    } as const;
+    const conversion = convertCompose(request, { isPrinted: false, reachesLan: true });
+    const tables = conversion.file.tables.filter(({ format }) => format.kind !== "image");
+    const project = loadProject(request, new Report());
+    const selected = selectServices({ ...conversion, tables }, describeServices(project), {
+      services: only ?? project.activeServices,
+    });
+    const compose = { name: "shop", nameSource: StackNameSource.FILE };
+    const header = create(ApplyHeaderSchema, {
+      name: "compose.yaml",
+      set: "shop",
+      compose,
+      restart: true,
+      prune: only !== undefined,
+    });
+    const { plan, apply } = await applies.apply(messagesOf(selected, header));
+    assert.deepEqual(plan?.problems, []);
+    return ended(apply);
+  }
+
+  async function states(): Promise<readonly string[]> {
+    const [stack] = (await applies.listStacks({ name: "shop" })).stacks;
+    return (
+      stack?.services.map(({ name, kind, status }) => `${name} ${kind} ${status?.state} ${status?.health}`.trim()) ?? []
+    );
+  }
+
+  assert.equal((await up(SHOP)).result, "succeeded");
+  return { up, states };
+}
+
+scenario("logs, commands and spans find a service by its name, also a further program of a VM", ONE, async (scene) => {
+  const { states } = await startShop(scene);
+  const running = ["nginx vm running healthy", "my_web vm running healthy", "worker group running healthy"];
+  assert.deepEqual(await states(), [...running, "report job idle"]);
+  const view = scene.cluster.view();
+  const { id = "" } = view.findVm("shop-nginx")?.intent ?? {};
+  scene.machines[0]?.host.logFiles.write(id, "\u001Cmain | line of nginx\n\u001Cmy-web | line of django\n");
+  await scene.pass(1000);
+  async function linesOf(name: string): Promise<readonly string[]> {
+    const first = await scene.client(LogService).readLogs({ name, filter: { search: "line of" } });
+    const again = await scene.client(LogService).readLogs({ name: first.name, filter: { search: "line of" } });
+    assert.deepEqual(again.entries, first.entries, "further pages use the name of the answer");
+    return first.entries.map(entryText);
+  }
+  assert.deepEqual(await linesOf("nginx"), ["nginx | line of nginx"]);
+  for (const name of ["my_web", "shop-my-web"]) assert.deepEqual(await linesOf(name), ["my_web | line of django"]);
+  assert.equal((await linesOf("shop-nginx")).length, 2);
+
+  assert.partialDeepStrictEqual(findGuest(view, "default", "shop-my-web"), {
+    vm: { intent: { id } },
+    program: "my-web",
+  });
+  const { stdout } = await scene
+    .client(GuestService)
+    .runCommand({ vm: "worker", command: { arguments: ["echo", "hi"] } });
+  assert.equal(Buffer.from(stdout).toString(), "hi\n");
+
+  const text = (value: string) => ({ value: { case: "stringValue", value } }) as const;
+  const attributes = { "blixard.project.name": text("default"), "blixard.vm.name": text("shop-nginx") };
+  const spans = ["shop-nginx", "my-web", "checkout"].map((service) =>
+    create(SpanSchema, { guest: true, service, attributes }),
+  );
+  assert.deepEqual(spans.map(createStackNames(view).ofSpan), ["shop/nginx", "shop/my_web", ""]);
+});
+
+scenario("an apply of one service leaves the others as they are, and prunes only what has left", ONE, async (scene) => {
+  const { up, states } = await startShop(scene);
+  const edited = SHOP.replaceAll("image: app", "image: app, command: new").replace(/ {2}report.*\n/, "");
+  await scene.settle(scene.vms.stopVm({ vm: "shop-nginx" }));
+  const { result, done } = await up(edited, ["worker"]);
+  assert.deepEqual([result, done], ["succeeded", ["update group shop-worker", "delete job shop-report"]]);
+  assert.deepEqual(await states(), ["nginx vm stopped", "my_web vm stopped", "worker group running healthy"]);
+});
+
+scenario("a failed apply and its problem name the service, which is again what it was", ONE, async (scene) => {
+  const { up, states } = await startShop(scene);
+  const before = await states();
+  const crashingVm = "volumes: [more:/more], x-blixard: { command_line: program=crashes }";
+  const text = SHOP.replace("x-blixard: { canary: 0s }", crashingVm);
+  const { result, why } = await up(text.replace("{ media:", "{ more: { x-blixard: { size: 64MiB } }, media:"));
+  assert.equal(result, "went back");
+  assert.match(why, /^VM shop-worker: .* \(service worker of stack shop\)$/);
+  assert.deepEqual(await states(), before);
+  const listed = () => listProblems(scene.cluster.view(), scene.cluster.clock.now(), { sees: () => true });
+  await scene.until("a problem", () => listed().some(({ title }) => title === "The apply of stack shop has failed"));
+
+  const { id = "" } = scene.cluster.view().findVm("shop-nginx")?.intent ?? {};
+  const crashLoop = await scene.until("a crash loop", () => {
+    scene.machines[0]?.host.guests.get(id)?.end("program_failed");
+    return listed().find(({ subject }) => subject?.name === "shop-nginx");
+  });
+  assert.match(crashLoop?.title ?? "", /^VM shop-nginx .* \(services nginx(,| and) my_web of stack shop\)$/);
+  assert.partialDeepStrictEqual(crashLoop, { stack: "shop", services: ["nginx", "my_web"] });
+});
