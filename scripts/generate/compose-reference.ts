@@ -27,7 +27,7 @@ As in Compose, the first of each row that is given counts. Each command prints t
 | the files with variables | \`--env-file\`; \`COMPOSE_ENV_FILES\` of the shell; \`.env\`, unless the shell sets \`COMPOSE_DISABLE_ENV_FILE\` |
 | the value of a variable | the shell; those files |
 | the profiles | \`--profile\`; \`COMPOSE_PROFILES\` |
-| the name of the project | \`COMPOSE_PROJECT_NAME\`; \`name\`; the folder of the first file |
+| the name of the project | \`-p\`; \`COMPOSE_PROJECT_NAME\`; \`name\`; the folder of the first file |
 
 Later files override earlier ones. \`-f FOLDER\` works as if the command ran in that folder. Parent folders are not searched. If \`COMPOSE_FILE\` begins with a file in another folder, the \`.env\` there adds the variables that are still unset.
 
@@ -43,7 +43,7 @@ A file may have 1 MiB and ${MAXIMUM_YAML_DEPTH} levels, and with its aliases ${c
 | shares a volume, or has \`network_mode: service:NAME\` | [a program](../how-to/containers.md#several-programs-in-one-vm) in the VM of the first such service that has ports, a check or \`restart\`. These need different ports. That one also sees the others' volumes, in \`/.volumes\` |
 | another one waits for with \`service_completed_successfully\` | a [job](../how-to/jobs.md). If it shares a volume, it is a program that runs at each start of the VM |
 
-The service \`db\` of the Compose project \`shop\` is \`shop-db\` in commands, and \`db\` in the network. **Set \`name\`:** otherwise, another folder means another project, with empty volumes.
+The service \`db\` of the Compose project \`shop\` runs as \`shop-db\`, and is \`db\` in the network and in \`logs\`. **Set \`name\`** if several people apply the file. [Stacks](../explanation/stacks.md) explains how a file without it is recognised.
 
 ## Images
 

@@ -118,7 +118,7 @@ test("with real guests, restarts stop at the first VM that does not become ready
     // The leader gives up after twice this time, which includes the preparation. The node's reason must come first.
     const { exitCode, stderr } = await apply(service('ready_command = "false"', 'boot_timeout = "10s"'), "--restart");
     assert.equal(exitCode, 1, stderr);
-    assert.match(stderr, /error: apply \w+ has failed and gone back: VM web-1: .*the guest was not ready/s);
+    assert.match(stderr, /error: apply \w+ of .* has failed and gone back: VM web-1: .*the guest was not ready/s);
     assert.deepEqual((await list())[1]?.status, untouched);
   }
 

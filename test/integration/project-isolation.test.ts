@@ -191,7 +191,7 @@ const table = new Map<string, Requests | typeof DENIED>([
   ...withNames("JobService", "RunJob CancelJob", ({ objects }) => [{ name: objects.get("job") }]),
   ["ApplyService/Export", nothing],
   ["ApplyService/ListApplies", nothing],
-  ["ApplyService/ListStacks", nothing],
+  ["ApplyService/ListStacks", () => [{}, { file: { set: "shop" } }, { file: { set: "shop" }, allProjects: true }]],
   ...withNames("ApplyService", "GetApply UndoApply", () => [{ id: "0123456789" }]),
   ...withNames("GroupService", "ScaleGroup UndoGroup PromoteGroup RestartGroup", ({ objects }) => [
     { name: objects.get("group") },

@@ -1,5 +1,7 @@
 // What belongs to the services of a stack, through the commands and the real API.
 import assert from "node:assert/strict";
+import { rename } from "node:fs/promises";
+import { join } from "node:path";
 import { test } from "node:test";
 import { create } from "@bufbuild/protobuf";
 import { type ApplyHeader, ApplyHeaderSchema } from "#gen/api/blixard/v1/apply_pb.ts";
@@ -145,6 +147,14 @@ test("a stack without a record shows its services, and the next apply adopts it 
     (await scene.tryUp("blog/shop", "services: { cache: { image: $IMAGE } }")).errors,
     /another application/,
   );
+  const withPassword = SHOP.replace("nginx: { ", "nginx: { environment: [PASSWORD=other], ");
+  assert.match((await scene.tryUp("blog/shop", withPassword)).errors, /another application/);
+  const at = (folder: string): string => join(scene.api.directory, folder);
+  await rename(at("shop"), at("store"));
+  assert.match((await scene.tryUp("store", SHOP)).errors, /looks like stack shop, whose file \S+ is gone/);
+  await scene.up("colleague/shop", SHOP);
+  await forgetRecords(scene);
+  await rename(at("store"), at("shop"));
   assert.match((await scene.tryUp("shop", SHOP)).output, /^0 created, 0 updated/);
   assert.equal((await scene.stack("shop")).origins[0]?.guessedName, "shop");
   await forgetRecords(scene);

@@ -46,7 +46,7 @@ export async function loadCompose(
 ): Promise<LoadedFiles> {
   const given = await readComposeFiles(context, choice);
   const found = await findStack(context, given, choice.project, { withoutStatus: true });
-  refuseMovedFolder(found);
+  await refuseMovedFolder(found);
   const selection = choice.only ?? { services: found.loaded.activeServices };
   const request = requestFor(given, found, selection);
   const { path } = request.files[0];

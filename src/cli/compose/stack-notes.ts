@@ -1,7 +1,11 @@
 /** Tells the user which stack the files mean, where that is not obvious. */
 import { existsSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
+import type { ApplyHeader } from "#gen/api/blixard/v1/apply_pb.ts";
+import type { Stack } from "#gen/api/blixard/v1/stack_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { renamingHint } from "#model/stack.ts";
+import { findPlace } from "../file/file-place.ts";
 import type { StackOfFiles } from "./find-stack.ts";
 
 /**
@@ -9,16 +13,25 @@ import type { StackOfFiles } from "./find-stack.ts";
  * template, so neither its stack's data nor empty volumes are a safe guess.
  * @throws BlixardError STACK_CONFLICT
  */
-export function refuseMovedFolder({ name, loaded, similar, header }: StackOfFiles): void {
+export async function refuseMovedFolder({ name, loaded, similar, header }: StackOfFiles): Promise<void> {
   for (const stack of loaded.nameSource === "folder" ? similar : []) {
-    const [origin] = stack.origins.filter(({ host, path }) => host === header.host && path !== "");
-    if (origin === undefined || existsSync(origin.path)) continue;
+    const path = await findEarlierPath(stack, header);
+    if (path === undefined || existsSync(path)) continue;
     throw new BlixardError(
       "STACK_CONFLICT",
-      `this file looks like stack ${stack.name}, whose file ${origin.path} is gone. As ${name}, it would start a second time, with empty volumes`,
+      `this file looks like stack ${stack.name}, whose file ${path} is gone. As ${name}, it would start a second time, with empty volumes`,
       { hint: renamingHint(stack.name, name) },
     );
   }
+}
+
+/** Release 0.2.0 has recorded only the hash of the path. It can confirm that the folder was renamed in its place. */
+async function findEarlierPath({ name, origins }: Stack, { host, path }: ApplyHeader): Promise<string | undefined> {
+  const recorded = origins.find((origin) => origin.host === host && origin.path !== "");
+  if (recorded !== undefined || path === "") return recorded?.path;
+  const guess = join(dirname(dirname(path)), name, basename(path));
+  const { location } = await findPlace(guess, false, undefined);
+  return origins.some((origin) => origin.location === location) ? guess : undefined;
 }
 
 /** @param substitutes see `ListStacksResponse` */
@@ -36,7 +49,9 @@ export function stackNotes(
   return [
     ...(name === loaded.name ? [] : [`This folder is stack ${name}, which keeps its name.`]),
     ...(twin === undefined ? [] : [`Stack ${name} starts beside stack ${twin.name}, with volumes of its own.`]),
-    ...(changes.length === 0 ? [] : [`Another stack of this application has the file's addresses, so this one gets:`]),
+    ...(changes.length === 0
+      ? []
+      : ["This stack runs beside another one of the same application, so it has other addresses:"]),
     ...changes,
   ];
 }

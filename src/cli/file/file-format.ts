@@ -57,7 +57,7 @@ export const fileKeys: readonly FileKey[] = [
   fileKey(
     "set",
     anyText,
-    "Name by which `--prune` recognises the objects that this file or folder has created, also after it was renamed.",
+    "Name of the stack. By it, `--prune` and `undo` recognise what this file or folder has created, also after it was renamed.",
   ),
   fileKey(
     "env_file",

@@ -1,6 +1,6 @@
 /** Finds the stack of an apply in each of its projects, and keeps the apply from the objects of other stacks. Pure. */
 import type { ApplyHeader } from "#gen/api/blixard/v1/apply_pb.ts";
-import { StackNameSource, type StackService } from "#gen/api/blixard/v1/stack_pb.ts";
+import { type Stack, StackNameSource, type StackService } from "#gen/api/blixard/v1/stack_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
 import { type Claim, type ObjectName, PROJECT_KIND } from "#kinds/kind.ts";
@@ -13,9 +13,11 @@ import { findRecord, findStacks, type FoundStack, idsOf } from "../stacks/read-s
 import {
   kinshipOf,
   livingStacks,
+  nameTaken,
   type Recognition,
   recogniseStack,
   requireOwnName,
+  type StackRequest,
 } from "../stacks/recognise-stack.ts";
 import { describeServices, objectPathsOf, serviceOf } from "../stacks/service-of.ts";
 import { localPathOf, stackIdOf, workloadPathOf } from "../stacks/stack-objects.ts";
@@ -48,7 +50,16 @@ export function planStacks(
   const home = (declared.find((each) => workloads.has(localPathOf(each))) ?? declared[0])?.project;
   const records = [...found].flatMap(([project, stacks]): readonly StoredStack[] => {
     const own = project === home ? services : [];
-    if (own.length > 0) requireOwnName(livingStacks(view, stacks), id, { header, services });
+    if (own.length > 0) {
+      const living = livingStacks(view, stacks);
+      requireOwnName(living, id, { header, services });
+      requireSameVariables(
+        view,
+        living.find((stack) => stack.id === id),
+        { header, services },
+        declared,
+      );
+    }
     const before = stacks.filter((each) => isAmong(each, recognition));
     if (header.pruneAll)
       return before.filter(({ record }) => record.stack.id === id).map((each) => adopted(view, each));
@@ -56,6 +67,31 @@ export function planStacks(
     return [planStack({ ...recognition, view, header, project, before, declared: inProject, services: own })];
   });
   return { ...recognition, services, records: new Map(records.map((each) => [each.stack.project, each])) };
+}
+
+/**
+ * A stack of release 0.2.0 has no fingerprints, so equal names of services would be all that a file from elsewhere needs.
+ * @throws BlixardError STACK_CONFLICT
+ */
+function requireSameVariables(
+  view: StoreView,
+  stack: Stack | undefined,
+  request: Omit<StackRequest, "declared">,
+  declared: readonly DeclaredObject[],
+): void {
+  if (stack === undefined || request.header.compose?.nameSource !== StackNameSource.GUESSED) return;
+  if (stack.services.some(({ fingerprint }) => fingerprint !== "") || kinshipOf(stack, request) !== "same services")
+    return;
+  for (const {
+    name,
+    project,
+    declaration: { content },
+  } of declared) {
+    const spec = content.case === "vm" ? view.findVm(name, project)?.intent.spec : undefined;
+    if (content.case !== "vm" || spec === undefined || spec.volumes.length === 0) continue;
+    const differing = new Set(spec.environment).symmetricDifference(new Set(content.value.spec?.environment));
+    if (differing.size > 0) throw nameTaken(stack);
+  }
 }
 
 function isAmong({ record }: FoundStack, { ids }: Recognition): boolean {

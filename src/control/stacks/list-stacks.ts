@@ -1,7 +1,7 @@
 /** Answers ListStacks. Pure. */
 import type { ApplyHeader, ListStacksRequest } from "#gen/api/blixard/v1/apply_pb.ts";
 import type { Stack } from "#gen/api/blixard/v1/stack_pb.ts";
-import { hasRole, type Principal } from "#model/access/principal.ts";
+import { hasRole, type Principal, requireRole } from "#model/access/principal.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { checkStackRequest, checkTexts } from "./check-request.ts";
 import { planSubstitutes } from "./plan-substitutes.ts";
@@ -20,7 +20,7 @@ export function listStacksIn(
     .toSorted((left, right) => (left.name < right.name ? -1 : 1));
 }
 
-/** @throws BlixardError INVALID_ARGUMENT, STACK_CONFLICT */
+/** @throws BlixardError INVALID_ARGUMENT, PERMISSION_DENIED, STACK_CONFLICT */
 export function findStackOfFile(
   view: StoreView,
   principal: Principal,
@@ -28,6 +28,8 @@ export function findStackOfFile(
   request: ListStacksRequest,
 ) {
   const { project, addresses, withoutStatus } = request;
+  // A request for all projects has passed no check of this one.
+  requireRole(principal, "viewer", project);
   const isOperator = hasRole(principal, "operator", project);
   // The answer to a fingerprint would tell a viewer whether a guess of the variables is right.
   const given = isOperator ? request.services : request.services.map((each) => ({ ...each, fingerprint: "" }));

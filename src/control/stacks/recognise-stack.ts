@@ -179,7 +179,7 @@ function wasAppliedAs(stack: Stack, request: Omit<StackRequest, "declared">): bo
   return (isSameFile || isInRepository(stack, header.repositoryLocation)) && isHalf(kept, stack.services);
 }
 
-function nameTaken(stack: Stack): BlixardError {
+export function nameTaken(stack: Stack): BlixardError {
   const services = stack.services.map(({ name }) => name);
   const content = services.length === 0 ? "" : `, with ${listFirst(services, NAMED_SERVICES)}`;
   return new BlixardError(

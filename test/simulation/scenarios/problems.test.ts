@@ -246,7 +246,7 @@ scenario("an apply whose release fails is one problem, until the file matches th
   assert.deepEqual(await titles(scene), [problem.title]);
   assert.equal(await begin(file("program=good")), undefined);
   await scene.pass();
-  assert.deepEqual([await titles(scene), await everSeen(scene)], [[], ["The apply of shop.toml has failed"]]);
+  assert.deepEqual([await titles(scene), await everSeen(scene)], [[], ["The apply of stack shop has failed"]]);
 
   await ended(await begin(file("bad")));
   await untilProblem(scene);

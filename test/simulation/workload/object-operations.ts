@@ -288,6 +288,9 @@ export const objectOperations: readonly Operation[] = [
   aboutImage(ImageService.method.shareImage, 0.3),
   aboutImage(ImageService.method.unshareImage, 0.3),
   operation(ApplyService.method.apply, 4, planApply),
-  operation(ApplyService.method.undoApply, 1, (scene) => ({ request: { project: pickProject(scene) } })),
+  operation(ApplyService.method.undoApply, 1, (scene) => {
+    const apply = pickAny(scene.random, scene.cluster.view().applies.values())?.value.apply;
+    return { request: { project: apply?.projects[0] ?? pickProject(scene), stack: apply?.stackId ?? "" } };
+  }),
   operation(ApplyService.method.diff, 0.5, (scene) => ({ request: planApply(scene).request as never })),
 ];

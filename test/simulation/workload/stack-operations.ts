@@ -53,5 +53,7 @@ export const stackOperations: readonly Operation[] = [
     const order = random.pick([{ after: "migrate" }, { before: "migrate" }]);
     return { request: [...messagesOf(stackFile(2 + random.below(500), random.chance(0.5) ? bad : {}, order))] };
   }),
-  operation(ApplyService.method.undoApply, 3, (scene) => (isBusy(scene, 0.7) ? undefined : { request: {} })),
+  operation(ApplyService.method.undoApply, 3, (scene) =>
+    isBusy(scene, 0.7) ? undefined : { request: { stack: "shop" } },
+  ),
 ];

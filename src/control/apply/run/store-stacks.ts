@@ -3,7 +3,9 @@ import { equals } from "@bufbuild/protobuf";
 import type { Change } from "#gen/api/blixard/v1/object_pb.ts";
 import { StackRecordSchema } from "#gen/store/blixard/store/v1/apply_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { PROJECT_KIND } from "#kinds/kind.ts";
 import { hasFeature } from "#model/cluster/rolling-upgrade.ts";
+import { noUsage } from "#model/quota.ts";
 import { type CachedStore, readBack } from "#store/cache/read-back.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { settle } from "#store/kv/compare-and-swap.ts";
@@ -11,6 +13,7 @@ import type { Transaction } from "#store/kv/key-value-store.ts";
 import { stackKey } from "#store/kv/keys.ts";
 import { stackCodec } from "#store/records/codecs.ts";
 import { hashOfStackId, type StoredStack } from "#store/records/stack-record.ts";
+import { type QuotaGate, withoutQuotas } from "#store/writes/quota-gate.ts";
 import { deleteKey, putRecord, unchanged } from "#store/writes/transaction-parts.ts";
 import { findStacks } from "../../stacks/read-stacks.ts";
 import { planStacks, type StackInput } from "../plan-stacks.ts";
@@ -19,11 +22,11 @@ import type { Plan } from "../plan-apply.ts";
 /** A transaction has a limited number of operations. */
 const DELETIONS_PER_WRITE = 20;
 
-/** @throws BlixardError STACK_CONFLICT if another application has taken the name meanwhile, STORE_* */
+/** @throws BlixardError STACK_CONFLICT if another application has taken the name meanwhile, QUOTA_EXCEEDED, STORE_* */
 export async function storeStacks(
-  { store, cache, clock }: CachedStore,
+  { store, cache, clock, withinQuota }: CachedStore & { readonly withinQuota: QuotaGate },
   input: StackInput,
-  { targets, stack }: Pick<Plan, "targets" | "stack">,
+  { targets, stack, steps }: Pick<Plan, "targets" | "stack" | "steps">,
   updated: Change | undefined,
   signal: AbortSignal,
 ): Promise<void> {
@@ -35,7 +38,10 @@ export async function storeStacks(
       const next = isPlannedAgain ? planStacks(view, input, targets, new Set([project])).records.get(project) : planned;
       const write = next && planWrite(view, next, updated);
       if (write === undefined) return { value: undefined };
-      const { succeeded, revision } = await store.transact(write, { signal });
+      // A project that is above its quota must still be able to delete something.
+      const isFree = steps.some(({ change }) => change.action === "delete" || change.kind === PROJECT_KIND);
+      const growth = { project, title: `stack ${planned.stack.name}`, usage: noUsage };
+      const { succeeded, revision } = await (isFree ? withoutQuotas(store) : withinQuota)(growth, write, { signal });
       await readBack(cache, clock, revision, signal);
       return succeeded ? { value: undefined } : undefined;
     });
