@@ -86,7 +86,7 @@ describe("with simulated guests", { concurrency: true }, () => {
       ].join("");
     const first = await apply(file("/old", 1), "--wait");
     assert.equal(first.exitCode, 0, first.stderr);
-    const moved = await apply(file("/new", 1), "--restart", "--wait");
+    const moved = await apply(file("/new", 1), "--restart", "--wait", "--leave-data", "data");
     assert.match(moved.stdout, /stopped first, because VM db needs volume data at \/new.*1 updated/s, moved.stderr);
 
     const path = join(node.directory, "shop.toml");

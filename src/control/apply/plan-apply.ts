@@ -76,6 +76,8 @@ export interface Plan extends Order {
   readonly consent: ConsentFields;
   /** These sentences say where programs find other data. */
   readonly dataNotes: readonly string[];
+  /** Programs leave the volumes with these paths, which have no data. */
+  readonly leftEmpty: readonly string[];
   readonly restartReason: string;
   readonly problems: readonly ApplyProblem[];
   readonly targets: readonly DeclaredObject[];
@@ -230,6 +232,7 @@ export async function planApply(stored: StoreView, input: ApplyInput, timeMs: nu
     ],
     consent: consentTo(erased, data.left),
     dataNotes: data.notes,
+    leftEmpty: data.leftEmpty.map(pathOf),
     restartReason,
     problems: [...problems.values()].toSorted((a, b) => (a.declaration ?? Infinity) - (b.declaration ?? Infinity) || 0),
     targets: declared,

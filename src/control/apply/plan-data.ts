@@ -15,8 +15,9 @@ import { BlixardError } from "#base/errors.ts";
 import { addIn } from "#base/maps.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { targetOf } from "#kinds/declared/group/versions.ts";
+import { jobKind } from "#kinds/declared/job/job.ts";
 import { dataOf, volumeKind } from "#kinds/declared/volume.ts";
-import { type ObjectName, type ObjectOf, pathOf } from "#kinds/kind.ts";
+import { nameOf, type ObjectName, type ObjectOf, pathOf } from "#kinds/kind.ts";
 import { titleOfObject } from "#kinds/object-errors.ts";
 import { type GivenVm, readGivenVm, vmOf } from "#kinds/vm-settings.ts";
 import { keyOfVolume, SERVICE_LABEL } from "#model/compose-labels.ts";
@@ -67,6 +68,8 @@ export interface DataPlan {
   readonly staying: readonly Transition[];
   /** A program no longer finds the data of these volumes and VMs where it had it. */
   readonly left: readonly ObjectName[];
+  /** These of them are volumes without data. */
+  readonly leftEmpty: readonly ObjectName[];
   /** These sentences say where. */
   readonly notes: readonly string[];
   readonly warnings: readonly string[];
@@ -76,7 +79,8 @@ const NAMED_CHANGES = 3;
 
 export function planData(planning: Planning, facts: DataFacts, attempt: Attempt): DataPlan {
   const { staying, undeclared, positions, isRollback = false, retired } = facts;
-  const before = [...staying, ...undeclared].flatMap((object) => programsNow(planning.view, object));
+  const others = isRollback ? findRemainingJobs(planning, staying) : [];
+  const before = [...staying, ...undeclared, ...others].flatMap((object) => programsNow(planning.view, object));
   const planned = staying.flatMap((each) => (retired?.has(pathOf(each)) ? [] : programsPlanned(planning, each)));
   const { programs: after, renamed } = followRenames(planning, before, planned);
   // A service with a new name may as well be another one. Only a volume in place of the earlier one speaks against that.
@@ -92,19 +96,29 @@ export function planData(planning: Planning, facts: DataFacts, attempt: Attempt)
   }
   const indexes = new Map([...positions, ...staying.map((each) => [pathOf(each), each.index] as const)]);
   for (const [host, refused] of byHost(changes.filter((change) => !isAccepted(change)))) {
-    for (const path of isRollback ? hostsTiedTo(host, [...before, ...after]) : [host])
-      attempt(indexes.get(path), () => refuse(refused, isRollback));
+    const tied = isRollback ? hostsTiedTo(host, [...before, ...after]) : [host];
+    for (const path of tied) if (indexes.has(path)) attempt(indexes.get(path), () => refuse(refused, isRollback));
   }
   const ofHosts = byHost(changes);
   return {
     staying: staying.map((each) => withChanges(each, ofHosts.get(pathOf(each)) ?? [])),
     left: changes.map(ownerOfData),
+    leftEmpty: changes.map(ownerOfData).filter((owner) => isEmptyVolume(planning.view, owner)),
     notes: [...changes, ...(isRollback ? findReturnedGroups(planning.view, staying, after) : [])].map(noteOf),
     warnings: [
       ...staying.flatMap((each) => attempt(each.index, () => checkImageFolders(planning, each))),
       ...describeNamesakes(planning, staying),
     ],
   };
+}
+
+/** A rollback keeps a new job that has run. Its service may return to the VM in which it was a program. */
+function findRemainingJobs({ view, isInApply }: Planning, staying: readonly Transition[]): readonly ObjectName[] {
+  return [...new Set(staying.map(({ project }) => project))]
+    .flatMap((project) => [...view.objects(jobKind, { project })])
+    .filter(({ metadata }) => metadata.labels[SERVICE_LABEL] !== undefined)
+    .map((job) => nameOf(jobKind, job))
+    .filter((job) => !isInApply(job));
 }
 
 /** A search and replace in a Compose file renames a service together with its volume. */
@@ -194,10 +208,14 @@ function ownerOfData({ before: { object }, had }: Change): ObjectName {
   return had.kind === "volume" ? { kind: volumeKind.name, project: object.project, name: had.name } : object;
 }
 
-function splitsData(view: StoreView, { before, had, gets }: Change): boolean {
-  if (gets === undefined || isSameStorage(had, gets)) return false;
-  const volume = had.kind === "volume" ? view.object(volumeKind, before.object.project, had.name) : undefined;
-  return volume === undefined || dataOf(volume).hasData;
+function isEmptyVolume(view: StoreView, { kind, project, name }: ObjectName): boolean {
+  const volume = kind === volumeKind.name ? view.object(volumeKind, project, name) : undefined;
+  return volume !== undefined && !dataOf(volume).hasData;
+}
+
+function splitsData(view: StoreView, change: Change): boolean {
+  const { had, gets } = change;
+  return gets !== undefined && !isSameStorage(had, gets) && !isEmptyVolume(view, ownerOfData(change));
 }
 
 /** If only one of two objects went back between which a service moves, that service would run twice or not at all. */

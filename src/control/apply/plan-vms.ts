@@ -297,7 +297,9 @@ function planStep(
     const named = { ...request, vm: intent.id };
     const whole = { spec: { ...input, image: values.image }, removedLabels: [], isWhole: true, replaceRootDisk };
     if (needsUpdate) await vms.updateVm({ ...named, ...whole, ...origin }, signal);
-    if (wasStopped !== declared.stopped) await vms.changeVm(wasStopped ? "start" : "stop", named, signal);
+    // Two requests with one operation ID would count as a repetition.
+    const second = { ...named, stepId: request.stepId && `${request.stepId}-state` };
+    if (wasStopped !== declared.stopped) await vms.changeVm(wasStopped ? "start" : "stop", second, signal);
   };
   const step = stepFor("update", target, write, {
     fields: [

@@ -7,7 +7,7 @@
  */
 import { dirname, posix, relative, sep } from "node:path";
 import { EXTENSION, resolvePath } from "../read/shapes.ts";
-import { entriesOf, flagOf, itemsOf, numberOf, type Origin, textOf, type Value, valueAt } from "../read/value.ts";
+import { entriesOf, flagOf, itemsOf, numberOf, textOf, type Value, valueAt } from "../read/value.ts";
 import { dataFoldersOf, foldersInsideVolumes, hasMountFor } from "./image-folders.ts";
 import { findHostPart, inspectPath, type LocalPath } from "./local-paths.ts";
 import { anonymousVolumeKey, namedVolumeKey, pathVolumeKey } from "./names.ts";

@@ -97,7 +97,10 @@ export async function planNow(context: ApplyContext, given: Goal, phase: "conver
     if (!(error instanceof BlixardError) || error.code !== "PERMISSION_DENIED") throw error;
     return { goal: given, failure: failureOfRefusal({ step: undefined, error }) };
   }
-  const goal = withGaps(given, plan.notes, plan.refusal !== undefined);
+  // A VM may take an empty volume while it stops for its rollback. That must not leave it stopped halfway.
+  const leaveData = [...new Set([...given.header.leaveData, ...plan.leftEmpty])];
+  const header = given.isRollback ? { ...given.header, leaveData } : given.header;
+  const goal = withGaps({ ...given, header }, plan.notes, plan.refusal !== undefined);
   if (plan.refusal !== undefined && !goal.isRollback)
     return { goal, failure: failureOfRefusal({ step: undefined, error: plan.refusal }) };
   const [problem] = plan.problems;
