@@ -2,11 +2,11 @@
 import { randomInt } from "node:crypto";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { describeFailure, explore } from "#test/simulation/explore.ts";
-import { type MixName, mixNames, mixOf } from "#test/simulation/mixes.ts";
+import { mixNames, mixOf, type RunName } from "#test/simulation/mixes.ts";
 import { plantBug, plantedBugs } from "#test/simulation/planted-bugs.ts";
 
 interface Options {
-  readonly mix?: MixName;
+  readonly mix?: RunName;
   readonly minutes?: number;
   readonly seeds?: number;
   readonly from?: number;
@@ -26,7 +26,10 @@ const options = new Command("npm run simulate --")
   .option("--from <seed>", "Begin with this seed (default: a random one)", parseNumber)
   .option("--seed <seed>", "Run only this seed, and print its whole history and its digest", parseNumber)
   .addOption(
-    new Option("--mix <name>", "Use only this mix of requests and faults (default: each in turn)").choices(mixNames),
+    new Option("--mix <name>", "Use only this mix of requests and faults (default: each in turn)").choices([
+      ...mixNames,
+      "edits",
+    ]),
   )
   .option("--threads <count>", "Run this many seeds at a time (default: one for each processor)", parseNumber)
   .option("--bug <name>", `Put an old bug back first: ${Object.keys(plantedBugs).join(", ")}`)
@@ -45,7 +48,9 @@ function parseNumber(text: string): number {
 async function replay(seed: number, { mix = mixOf(seed), bug }: Options): Promise<boolean> {
   if (bug !== undefined) plantBug(bug);
   const { simulate } = await import("#test/simulation/simulate.ts");
-  const { digest, failure } = await simulate(seed, mix, console.log);
+  const { runEdits } = await import("#test/simulation/edits/run-edits.ts");
+  const { digest, failure } = await (mix === "edits" ? runEdits(seed, console.log) : simulate(seed, mix, console.log));
+  if (mix === "edits" && failure !== undefined) console.log(failure.message);
   console.log(`Seed ${seed} has ${failure === undefined ? "passed" : "failed"}. Its digest is ${digest}.`);
   return failure === undefined;
 }

@@ -56,7 +56,10 @@ test("a folder does not move in if it lacks what Docker keeps in a VOLUME below 
   const file = (...more: readonly string[]): string =>
     `services: { db: { image: $IMAGE, volumes: [${["./db:/var/db", ...more].join()}] } }`;
   await scene.write("shop/db/history", "");
-  assert.match((await run("apply", file())).errors, /nothing in data, although .* declares \/var\/db\/data.* x-blixard.source/s);
+  assert.match(
+    (await run("apply", file())).errors,
+    /nothing in data, although .* declares \/var\/db\/data.* x-blixard.source/s,
+  );
   assert.deepEqual(scene.vmNames(), []);
   assert.equal((await run("diff", file("/var/db/data"))).exitCode, 1);
   await scene.write("shop/db/data/rows", "");

@@ -11,7 +11,8 @@ Error.stackTraceLimit = 0;
 await import("./world/light-signals.ts");
 // The bug must be planted before the product's code is loaded.
 const { simulate } = await import("./simulate.ts");
+const { runEdits } = await import("./edits/run-edits.ts");
 for await (const [message] of on(parentPort, "message")) {
   const { seed, mix } = message as Pick<RunResult, "seed" | "mix">;
-  parentPort.postMessage(await simulate(seed, mix), []);
+  parentPort.postMessage(await (mix === "edits" ? runEdits(seed) : simulate(seed, mix)), []);
 }

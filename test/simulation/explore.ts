@@ -4,14 +4,14 @@ import { availableParallelism } from "node:os";
 import { setFlagsFromString } from "node:v8";
 import { Worker } from "node:worker_threads";
 import { ENGINE_FLAGS, SEMI_SPACE_MIB } from "#test/support/engine-flags.ts";
-import { type MixName, mixOf } from "./mixes.ts";
+import { mixOf, type RunName } from "./mixes.ts";
 import type { RunResult } from "./simulate.ts";
 
 export interface ExploreOptions {
   /** It is asked before each run, so it can end at a deadline or after a failure. */
   readonly seeds: Iterator<number>;
   /** Default: the seed decides. */
-  readonly mix?: MixName | undefined;
+  readonly mix?: RunName | undefined;
   /** Default: one for each processor. */
   readonly threads?: number | undefined;
   /** The name of an entry in `planted-bugs.ts`. The product's code then has that bug. */

@@ -132,3 +132,6 @@ export const mixNames = Object.keys(mixes) as readonly MixName[];
 export function mixOf(seed: number): MixName {
   return mixNames[seed % mixNames.length] ?? "wide";
 }
+
+/** The mix `edits` has a small cluster and a story of its own (`edits/`), so it runs only if it is named. */
+export type RunName = MixName | "edits";

@@ -1,7 +1,7 @@
 /** Bugs that lose data or requests, or let a VM run twice. Each can be put into the code as it is loaded, to prove that the simulator finds it. */
 import { readFileSync } from "node:fs";
 import { registerHooks } from "node:module";
-import type { MixName } from "./mixes.ts";
+import type { RunName } from "./mixes.ts";
 
 export interface PlantedBug {
   /** This commit has fixed it. Absent: Blixard never had it. */
@@ -11,7 +11,7 @@ export interface PlantedBug {
   readonly right: string;
   readonly wrong: string;
   /** The test searches only in this mix, which finds it often. */
-  readonly mix: MixName;
+  readonly mix: RunName;
   /** This seed has found it. The test tries it first, and prints another one if it no longer does. */
   readonly seed: number;
 }
@@ -105,6 +105,27 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     wrong: "",
     mix: "releases",
     seed: 8,
+  },
+  "unseen-folder": {
+    file: "model/vm/program-data.ts",
+    right: "[...before.mounts, ...after.mounts]",
+    wrong: "[...before.mounts]",
+    mix: "edits",
+    seed: 1,
+  },
+  "unasked-swap": {
+    file: "control/apply/plan-data.ts",
+    right: "isRollback && !splitsData(planning.view, change)",
+    wrong: "isRollback",
+    mix: "edits",
+    seed: 1,
+  },
+  "forgotten-rename": {
+    file: "cli/compose/translate/volume-names.ts",
+    right: "serviceOf(wish)?.exists === true",
+    wrong: "true",
+    mix: "edits",
+    seed: 1,
   },
 };
 

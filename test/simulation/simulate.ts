@@ -26,7 +26,7 @@ import { checkCopiedSnapshots } from "./checker/snapshot-checker.ts";
 import { checkStore } from "./checker/store-checker.ts";
 import { checkVerdicts } from "./checker/verdict-checker.ts";
 import { type Fault, faults } from "./faults.ts";
-import { type Mix, mixes, type MixName } from "./mixes.ts";
+import { type Mix, mixes, type MixName, type RunName } from "./mixes.ts";
 import { operationGroups } from "./workload/all-operations.ts";
 import { createCaller } from "./workload/calls.ts";
 import { planStoreSnapshot } from "./workload/cluster-operations.ts";
@@ -41,7 +41,7 @@ import { endApplies } from "./audit/end-applies.ts";
 
 export interface RunResult {
   readonly seed: number;
-  readonly mix: MixName;
+  readonly mix: RunName;
   readonly digest: string;
   /** The first broken promise, with the events that led to it. Undefined: the run has passed. */
   readonly failure: { readonly message: string; readonly history: readonly string[] } | undefined;
