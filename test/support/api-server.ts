@@ -38,6 +38,7 @@ import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 import { createTurns } from "#base/turns.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createAccessRepository } from "#store/repositories/access-repository.ts";
+import { ensureCluster } from "#store/repositories/cluster-repository.ts";
 import { createImageRepository, type ImageRepository } from "#store/repositories/image-repository.ts";
 import {
   createMemoryKeyValueStore,
@@ -275,6 +276,7 @@ export async function startApi(
   const telemetry = { ...inMemory, tracing: options.recording?.tracing ?? inMemory.tracing };
   const clock = createSystemClock();
   const store = options.store ?? createMemoryKeyValueStore({ clock });
+  await ensureCluster(store, { id: CLUSTER_ID, name: "test", createTimeMs: 0 });
   const cache = createWatchCache({ store, clock, tasks: telemetry.tasks, random: () => 0.5, logger: telemetry.logger });
   await cache.start();
   const withinQuota = createQuotaGate({ store, cache, clock, tracing: telemetry.tracing });

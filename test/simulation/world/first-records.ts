@@ -3,7 +3,6 @@ import { noAuthorities } from "#model/access/authority.ts";
 import type { KeyValueStore, StoreOperation } from "#store/kv/key-value-store.ts";
 import { authoritiesKey, userKey } from "#store/kv/keys.ts";
 import { authoritiesCodec, userCodec } from "#store/records/codecs.ts";
-import { ensureCluster } from "#store/repositories/cluster-repository.ts";
 import { putRecord } from "#store/writes/transaction-parts.ts";
 import { createAuthority } from "#trust/certificates.ts";
 import { CLUSTER } from "./daemon.ts";
@@ -23,7 +22,6 @@ export async function addFirstRecords(store: KeyValueStore): Promise<void> {
     putRecord(userKey(name), userCodec, { name, role, createTimeMs: 0, keys: [] }),
   );
   await store.transact({ compare: [], success: [...users, await (authorities ??= makeAuthorities())] });
-  await ensureCluster(store, CLUSTER);
 }
 
 async function makeAuthorities(): Promise<StoreOperation> {
