@@ -7,11 +7,12 @@ import { open, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { test, type TestContext } from "node:test";
 import { type Problem, ProblemService } from "#gen/api/blixard/v1/problem_pb.ts";
-import { VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { readProcessStat } from "#process/identity.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
 import { type DriveFailure, type FailingDrive, mountFailingDrive } from "#test/support/failing-drive.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { timeFromMessage } from "#wire/common-codec.ts";
 import {
   awaitWrites,
   createWriter,
@@ -138,12 +139,12 @@ async function overwriteHeader(path: string): Promise<void> {
 async function expectTakeover({ context }: Stage, guest: Guest, what: string, fail: () => Promise<unknown>) {
   const { keeper } = guest;
   const lastRead = await readLastWrite(guest);
-  const startMs = performance.now();
-  const launched = waitFor("the new guest", async () => (await keeper.hypervisorPids()).length > 0).then(() =>
-    context.diagnostic(`${what}: QEMU ran after ${Math.round(performance.now() - startMs)} ms`),
-  );
-  await Promise.all([fail(), launched]);
-  await keeper.waitForVm("the boot", ({ status }) => status?.nodeId === keeper.id && status.state === VmState.RUNNING);
+  const startTimeMs = Date.now();
+  await fail();
+  const isThere = ({ status }: Vm): boolean => status?.nodeId === keeper.id && status.state === VmState.RUNNING;
+  const { lastMove, status } = await keeper.waitForVm("the takeover", isThere);
+  const [movedMs, launchedMs] = [lastMove?.time, status?.startTime].map((time) => timeFromMessage(time) - startTimeMs);
+  context.diagnostic(`${what}: the leader decided after ${movedMs} ms, and QEMU ran after ${launchedMs} ms`);
   await awaitWrites({ ...guest, own: keeper }, 1);
   await expectAllWrites(guest, lastRead);
 }

@@ -3,8 +3,12 @@
  * end it before the disks that take its place have opened and passed their check.
  */
 import { BlixardError } from "#base/errors.ts";
+import { unlessAborted } from "#base/waiting.ts";
+import type { VmEnvironment } from "#agent/vm/vm-environment.ts";
+import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 import type { VmAssignment, VmDescription } from "#model/vm/vm.ts";
 import type { Runtime } from "#runtime/runtime.ts";
+import { isLeased } from "../rules/copy-lease.ts";
 import { guestSpecOf, isMissing } from "../rules/vm-volumes.ts";
 import { areDisksIdle, assignedDiskSet } from "./claim-disks.ts";
 
@@ -17,14 +21,32 @@ export class OwnDisksError extends BlixardError {
 
 const ROOT = "root";
 
-/** @throws OwnDisksError */
-export async function checkOwnDisks(runtime: Runtime, assignment: VmAssignment): Promise<void> {
+/**
+ * @param start.copy is the complete copy
+ * @param start.continues the guest continues that copy, so the start does not end it
+ * @throws OwnDisksError; the reason of `signal`
+ */
+export async function checkOwnDisks(
+  { runtime, drive }: Pick<VmEnvironment, "runtime" | "drive">,
+  assignment: VmAssignment,
+  { copy, continues }: { readonly copy: VmDiskCopy | undefined; readonly continues: boolean },
+  signal: AbortSignal,
+): Promise<void> {
+  // A copy that grants no lease cannot take over from this node, so the VM would wait for it in vain.
+  if (copy === undefined || !isLeased(copy)) return;
+  const damage = await unlessAborted(findDamage(runtime, assignment), signal);
+  if (damage !== undefined) throw new OwnDisksError(damage);
+  const error = continues ? undefined : await drive.probe(signal);
+  if (error !== undefined) throw new OwnDisksError(`the drive takes no writes (${error.message})`);
+}
+
+async function findDamage(runtime: Runtime, assignment: VmAssignment): Promise<string | undefined> {
   const { vmId, spec } = assignment;
   const { diskSets } = runtime;
   // After a recovery of the store, the files in the VM's directory may be other ones than those that the launch takes.
   const label = await diskSets.readLabel(vmId);
   if (label === undefined ? await areDisksIdle(diskSets, assignment) : label.id !== assignedDiskSet(assignment)?.id)
-    return;
+    return undefined;
   const present = new Set(await diskSets.listDisks(vmId));
   const { description } = (await runtime.describe(vmId)) ?? {};
   const names = guestSpecOf(spec)
@@ -35,8 +57,7 @@ export async function checkOwnDisks(runtime: Runtime, assignment: VmAssignment):
     })
     .map(({ name }) => name);
   const hasRoot = keepsRoot(assignment, description) && (present.has(ROOT) || needsRoot(assignment));
-  const damage = await runtime.checkDisks(vmId, hasRoot ? [ROOT, ...names] : names);
-  if (damage !== undefined) throw new OwnDisksError(damage);
+  return runtime.checkDisks(vmId, hasRoot ? [ROOT, ...names] : names);
 }
 
 function keepsRoot({ rootResetTimeMs = 0 }: VmAssignment, description: VmDescription | undefined): boolean {

@@ -18,10 +18,9 @@ import { isFrozen } from "#model/cluster/guest-lease.ts";
 import { retryWhile, succeeds, unlessAborted } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import type { CopyRoute } from "#runtime/other-hosts.ts";
-import type { LaunchRequest, Machine } from "#runtime/runtime.ts";
+import type { CopyAtRest, LaunchRequest, Machine } from "#runtime/runtime.ts";
 import { createCopySending, routeTo } from "./send-copy.ts";
-import { isLeased } from "../rules/copy-lease.ts";
-import { checkOwnDisks, OwnDisksError } from "./check-own-disks.ts";
+import { checkOwnDisks } from "./check-own-disks.ts";
 import { createCountedCopies } from "./counted-copies.ts";
 import { type CopiedMachine, createDiskScrubber } from "./disk-scrubber.ts";
 import { createLeaseKeeper, type LeaseKeeper } from "./lease-keeper.ts";
@@ -57,6 +56,7 @@ interface CopyTask extends CopiedMachine {
   readonly next: VmDiskCopy | undefined;
 }
 
+const STARTED_AGAIN = "the guest was started again";
 const COPY_FAILURES: ReadonlySet<ErrorCode> = new Set([
   "NODE_UNREACHABLE",
   "HYPERVISOR_FAILED",
@@ -72,7 +72,7 @@ export function createVmCopies(
   first: VmAssignment | undefined,
   stopped: AbortSignal,
 ): VmCopies {
-  const { clock, vmTelemetry } = environment;
+  const { clock, vmTelemetry, drive } = environment;
   const { telemetry } = vmTelemetry;
   let assignment: VmAssignment | undefined;
   let machine: Machine | undefined;
@@ -93,12 +93,7 @@ export function createVmCopies(
   const leases = createLeaseKeeper(environment, first, stopped);
   const sending = createCopySending(environment, leases);
   const scrubber = createDiskScrubber(environment, sending.ask);
-  const copies = createCountedCopies({
-    assignment: () => assignment,
-    ask: sending.ask,
-    onAbandoned: update,
-    drive: environment.drive,
-  });
+  const copies = createCountedCopies({ assignment: () => assignment, ask: sending.ask, onAbandoned: update, drive });
 
   function plan(): CopyTask | undefined {
     const copy = copies.present();
@@ -256,16 +251,11 @@ export function createVmCopies(
       // The last guest's sender may still be writing its state.
       const atRest = await (writer?.diskCopy.atRest() ?? environment.runtime.readCopyAtRest(from.vmId));
       writer = undefined;
-      const reason = "the guest was started again";
-      const copy = await copies.settle(from.vmId, reason, signal);
-      // A copy that grants no lease cannot take over from this node, so the VM would wait for it in vain.
-      const hasStandby = copy !== undefined && isLeased(copy);
-      if (hasStandby) await unlessAborted(checkOwnDisks(environment.runtime, from), signal);
-      const isEqual = copy !== undefined && copy.epoch !== failedEpoch && !isInDoubt(copy);
-      if (isEqual && atRest?.epoch === copy.epoch) return { copy: atRest, holdsNetwork: true };
-      const driveError = hasStandby ? await environment.drive.probe(signal) : undefined;
-      if (driveError !== undefined) throw new OwnDisksError(`the drive takes no writes (${driveError.message})`);
-      await copies.forget(from, reason, signal);
+      const copy = await copies.settle(from.vmId, STARTED_AGAIN, signal);
+      const continues = copy?.epoch !== failedEpoch && equalsDisks(copy, atRest);
+      await checkOwnDisks(environment, from, { copy, continues }, signal);
+      if (continues) return { copy: atRest, holdsNetwork: true };
+      await copies.forget(from, STARTED_AGAIN, signal);
       return { holdsNetwork: leases.mayOverlap() };
     },
     takeOver: (from) => leases.takeOver(from),
@@ -276,6 +266,10 @@ export function createVmCopies(
     },
     without: (reason, work) => beforeNewCopies(() => without(reason, work)),
   };
+}
+
+function equalsDisks(copy: VmDiskCopy | undefined, atRest: CopyAtRest | undefined): boolean {
+  return copy !== undefined && copy.epoch === atRest?.epoch && !isInDoubt(copy);
 }
 
 /** Says whether an assignment without a copy means that the store has ended it. It may also mean that the VM has moved. */
