@@ -39,7 +39,7 @@ A file may have 1 MiB and ${MAXIMUM_YAML_DEPTH} levels, and with its aliases ${c
 |---|---|
 | has no volume | a [group](../how-to/groups.md) |
 | has a volume, or publishes a port at the address of one machine | a VM, which an apply restarts when it has changed |
-| may end by itself: it has no ports and no check, and \`restart\` is \`"no"\` or \`on-failure\`, or it has a command and no \`restart\` while others have one | a VM, which stays stopped when its program has completed. For any other such service, set \`x-blixard.job\`. With \`on-failure\`, a group that exists stays until an apply has \`--prune\`, and \`x-blixard.job: false\` or a key of groups keeps it |
+| may end by itself: it has no ports and no check, and \`restart\` is \`"no"\` or \`on-failure\`, or it has a command and no \`restart\` while others have one | a VM, which stays stopped when its program has completed, and runs again when the service has changed. For any other such service, set \`x-blixard.job\`. With \`on-failure\`, \`x-blixard.job: false\` or a key of groups makes it a group |
 | shares a volume, or has \`network_mode: service:NAME\` | [a program](../how-to/containers.md#several-programs-in-one-vm) in the VM of the first such service that has ports, a check or \`restart\`. These need different ports. That one also sees the others' volumes, in \`/.volumes\` |
 | another one waits for with \`service_completed_successfully\` | a [job](../how-to/jobs.md). If it shares a volume, it is a program that runs at each start of the VM |
 
@@ -100,7 +100,9 @@ A name is shortened to 20 characters, and gets a further word or a number if it 
 
 ## Ports and networks
 
-\`8080:80\` answers at all addresses of every node, and \`127.0.0.1:8080:80\` only to programs on the nodes. Both need the [right](../how-to/projects.md#roles-and-rights) \`host-ports\`. A range may have 64 ports.
+\`8080:80\` answers at all addresses of every node, and \`127.0.0.1:8080:80\` only to programs on the nodes. Both need the [right](../how-to/projects.md#roles-and-rights) \`host-ports\`. A range may have 64 ports. An apply fails and is rolled back if a node cannot open a port.
+
+To turn \`80:80\` into a route, add \`x-blixard.route\` to the service. The route takes the place of its ports 80 and 443, so the \`ports\` can stay for Docker. No request is lost, also when you remove the route again. Only a VM that release 0.2.0 has created with such a port restarts once.
 
 All services are in one [private network](../how-to/networks.md), with rules if the file keeps some apart. They can open connections to the internet, and to the LAN if you have the right \`private-ranges\`. \`x-blixard: { network: { egress_ranges: [] } }\` closes the LAN.
 `;

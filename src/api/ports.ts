@@ -57,7 +57,14 @@ export interface NodePorts extends MachinePorts {
   readonly memberCounts: Pick<MemberCounts, "read" | "recall">;
   readonly localPlane: Pick<
     NetworkPlane,
-    "inspect" | "probePath" | "probePort" | "probeChallenges" | "readTraffic" | "usesOf" | "readAddressDrains"
+    | "inspect"
+    | "probePath"
+    | "probePort"
+    | "readListeners"
+    | "probeChallenges"
+    | "readTraffic"
+    | "usesOf"
+    | "readAddressDrains"
   >;
   readonly readMemberHealth: (vmIds: readonly string[]) => readonly ReportedHealth[];
   readonly localBackups: NodeBackups;

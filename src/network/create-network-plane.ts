@@ -206,6 +206,14 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
     },
     probePort: async (vmId, port, signal) =>
       networkOf(vmId)?.probePort(vmId, { port, keepsTrying: false }, signal) ?? "silent",
+    readListeners: (listeners) =>
+      Promise.all(
+        listeners.map(async (listener) => {
+          const found = await edge?.listenerState(listener);
+          if (typeof found === "object") return { kind: "closed", cause: found.cause } as const;
+          return { kind: found ?? "unknown" } as const;
+        }),
+      ),
     probeChallenges: (challenges, signal) => probeChallenges(options.httpAddress, challenges, signal),
     readTraffic: async (serviceId, historyMs) => edge?.readTraffic(serviceId, historyMs),
     listRecentRequests: () => edge?.listRecentRequests() ?? [],

@@ -18,6 +18,7 @@ import type {
 } from "#model/network/network.ts";
 import type { RecentRequests, ServiceTraffic } from "#model/network/traffic.ts";
 import type { Listener } from "#model/network/listeners.ts";
+import type { HostListener, ListenerState } from "#model/network/host-listener.ts";
 import type { GuestInterfaces } from "./guest-interface.ts";
 
 export interface NetworkPlane {
@@ -38,6 +39,8 @@ export interface NetworkPlane {
   probePath(networkId: string, nodeId: string, signal: AbortSignal): Promise<PathReport>;
   /** Connects to a TCP port of a guest on this node. Rules do not apply. */
   probePort(vmId: string, port: number, signal: AbortSignal): Promise<PortState>;
+  /** Says whether this node accepts clients at each of the ports. Waits for earlier changes. */
+  readListeners(listeners: readonly HostListener[]): Promise<readonly ListenerState[]>;
   /** Asks this node's proxy as an ACME server would. Returns what is wrong with the answers, if anything. */
   probeChallenges(challenges: Challenges, signal: AbortSignal): Promise<string | undefined>;
   /** Returns what this node's proxy has counted. Undefined: it does not have the service. */
@@ -161,4 +164,9 @@ export interface NodePlanes {
   inspect(nodeId: string, networkId: string, signal: AbortSignal): Promise<NetworkReport | undefined>;
   probePath(nodeId: string, networkId: string, toNodeId: string, signal: AbortSignal): Promise<PathReport>;
   probePort(nodeId: string, vmId: string, port: number, signal: AbortSignal): Promise<PortReport>;
+  readListeners(
+    nodeId: string,
+    listeners: readonly HostListener[],
+    signal: AbortSignal,
+  ): Promise<readonly ListenerState[]>;
 }

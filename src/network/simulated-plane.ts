@@ -99,6 +99,7 @@ export function createSimulatedPlane(
     listFaults: () => Promise.resolve([]),
     probePath: refuse,
     probePort: refuse,
+    readListeners: async (listeners) => listeners.map(() => ({ kind: "open" })),
     async probeChallenges({ hosts, thumbprint }) {
       const known = [...certificates.values()].flatMap((each) =>
         each.challengeThumbprint === thumbprint ? each.hosts : [],

@@ -22,7 +22,7 @@ const LISTENERS_TIMEOUT_MS = 4_000;
 interface LocalNode {
   readonly nodeId: string;
   readonly clock: Clock;
-  readonly localPlane: Pick<NetworkPlane, "inspect" | "probePath" | "probePort">;
+  readonly localPlane: Pick<NetworkPlane, "inspect" | "probePath" | "probePort" | "readListeners">;
   readonly guests: { listListeners(vmId: string, signal: AbortSignal): Promise<PortReport["listeners"]> };
 }
 
@@ -65,6 +65,14 @@ export function createClusterNetworks(
       const call = { signal, timeoutMs: timeoutMs + LISTENERS_TIMEOUT_MS };
       const { state, listeners } = await clientOf(nodeId).probePort({ vmId, port }, call);
       return { state: state === "listening" || state === "refused" ? state : "silent", listeners: listeners?.items };
+    },
+    async readListeners(nodeId, listeners, signal) {
+      if (nodeId === ownId) return local.readListeners(listeners);
+      const asked = listeners.map(({ protocol, hostAddress, hostPort }) => ({ protocol, hostAddress, hostPort }));
+      const { states } = await clientOf(nodeId).readListeners({ listeners: asked }, { signal, timeoutMs });
+      return states.map(({ kind, cause }) =>
+        kind === "closed" ? { kind, cause } : { kind: kind === "open" ? kind : "unknown" },
+      );
     },
   };
 }

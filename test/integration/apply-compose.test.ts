@@ -126,16 +126,12 @@ test("a diff asks the registry about all images at once, and about each only onc
   assert.equal(logins.count, tags.length);
 });
 
-test("a group that gets restart: on-failure stays until --prune, and then becomes a VM that can complete", async (context) => {
+test("a group that gets restart: on-failure becomes a VM that can complete", async (context) => {
   const { scene } = await createShop(context);
   const path = await scene.write("shop/compose.yaml", "services: { seed: { image: $IMAGE, command: seed } }");
   await scene.succeed("apply", "-f", path);
   await scene.write("shop/compose.yaml", "services: { seed: { image: $IMAGE, command: seed, restart: on-failure } }");
-  const kept = await scene.run("diff", "-f", path);
-  assert.equal(kept.exitCode, 0, kept.output + kept.errors);
-  assert.match(kept.errors, /the group shop-seed starts its program again .* --prune replaces it/);
-  await scene.succeed("apply", "-f", path);
-  assert.match(await scene.succeed("apply", "-f", path, "--prune"), /^\+ vm shop-seed$/m);
+  assert.match(await scene.succeed("apply", "-f", path), /^\+ vm shop-seed$/m);
   assert.equal(scene.api.cache.snapshot().findVm("shop-seed")?.intent.spec.restartPolicy, "on-failure");
   assert.equal((await scene.run("diff", "-f", path)).exitCode, 0);
 });

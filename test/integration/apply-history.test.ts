@@ -7,10 +7,12 @@ import { ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
 import { findUnusedImages } from "#control/image/unused-versions.ts";
 import { STORE_PREFIX } from "#store/kv/keys.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
+import { FEATURE_LEVEL } from "#model/cluster/rolling-upgrade.ts";
 import { wantedSettings } from "#model/vm/vm-intent.ts";
 import { applied, createApplyScene, groupTable, vmTable } from "#test/support/apply-scene.ts";
 import { aKernel } from "#test/support/image-files.ts";
 import { startProjects } from "#test/support/project-scene.ts";
+import { aRegistration } from "#test/support/store-fixtures.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
 const NETWORK = '[[network]]\nname = "shop"\n';
@@ -152,6 +154,31 @@ test("an undo spares what somebody else has written, but not what was only scale
   assert.deepEqual(output.match(/^~ \w+ \w+$/gm)?.toSorted(), ["~ group back", "~ job back", "~ vm back"]);
   assert.equal(output.match(/ kept stays as it is, because owner has changed it since/g)?.length, 3);
   assert.equal(scene.api.cache.snapshot().object(groupKind, "default", "back")?.assigned?.count, 3);
+});
+
+test("an apply that began beside a server of 0.2.0 can be undone after the upgrade, and spares later changes", async (t) => {
+  const scene = await createApplyScene(t);
+  const register = async (featureLevel: number) => {
+    const registration = aRegistration({ featureLevel });
+    await scene.api.nodes.register({ registration, instanceId: "daemon", leaseTtlMs: 600_000 });
+    await waitFor(
+      "the node",
+      () => (scene.api.cache.snapshot().node(registration.id)?.featureLevel ?? -1) === featureLevel,
+    );
+  };
+  await register(1);
+  const file = (line: string) =>
+    `[[image]]\nname = "tiny"\nkernel = "kernel"\n${vmTable("kept", line)}${groupTable("back", line, 'image = "tiny"')}`;
+  await scene.write("kernel", aKernel(5000));
+  await applied(scene, file("vcpus = 1"));
+  const first = digestOfTiny(scene);
+  await scene.write("kernel", aKernel(6000));
+  await applied(scene, file("vcpus = 2"));
+  assert.notEqual(digestOfTiny(scene), first);
+  await register(FEATURE_LEVEL);
+  await scene.succeed("vm", "update", "kept", "--vcpus", "3");
+  assert.match(await scene.succeed("undo"), /^~ image tiny\n.*^~ group back\n.*VM kept stays as it is/ms);
+  assert.equal(digestOfTiny(scene), first);
 });
 
 test("after an undo, the apply before it can be undone too", async (t) => {

@@ -82,6 +82,28 @@ describe("a change of the proxy", { skip: skipWithoutRoot() }, () => {
     assert.deepEqual([failures, scene.newest().id, await scene.problems()], [[], id, ""]);
   });
 
+  test("loses no request if a published port becomes a route, and returns", async () => {
+    await using scene = await createProxyScene();
+    scene.setService("web", { hostPort: HTTP_PORT });
+    await scene.addVm("web", "web");
+    await scene.apply();
+    const agent = new Agent({ keepAlive: true });
+    const requests = {
+      "new connections": () => get("http://web.test", { method: "POST" }),
+      "one connection": () => get("http://web.test", { method: "POST", agent }),
+    };
+    using clients = startSteadyClients(requests, /^web/);
+    for (const protocol of ["http", "tcp", "http", "tcp"] as const) {
+      scene.setService("web", protocol === "tcp" ? { hostPort: HTTP_PORT } : {});
+      if (protocol === "http") scene.setRoute("web", "web");
+      else scene.routes.delete("web");
+      await scene.apply();
+      assert.equal(scene.proxy.listenerState({ hostAddress: "127.0.0.1", hostPort: HTTP_PORT }, protocol), "open");
+      for (let round = 0; round < 20; round++) assert.equal(await get("http://web.test"), "web");
+    }
+    assert.deepEqual((await clients.stop()).failures, []);
+  });
+
   test("loses no request and no WebSocket with new ports, a new daemon and a new HAProxy", async (context) => {
     await using scene = await startSites();
     using socket = await openWebSocket("web.test");

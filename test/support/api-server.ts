@@ -168,6 +168,7 @@ export const noPlane = {
   readAddressDrains: () => Promise.resolve([]),
   usesOf: () => Promise.resolve({ isMember: false, inProgress: 0 }),
   probePort: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
+  readListeners: () => Promise.resolve([]),
   probeChallenges: () => Promise.resolve("it has no proxy"),
 };
 

@@ -28,6 +28,7 @@ const workingPlanes: NodePlanes = {
   inspect: async () => quietNode,
   probePath: async (_from, _networkId, nodeId) => ({ nodeId, state: "good", message: "" }),
   probePort: async () => ({ state: "listening" }),
+  readListeners: async (_nodeId, listeners) => listeners.map(() => ({ kind: "open" })),
 };
 
 export function commandsAt({ addresses }: ApiFixture) {

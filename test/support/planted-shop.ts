@@ -132,7 +132,12 @@ function fail(): never {
 export async function startPlantedShop(context: TestContext): Promise<ProjectScene> {
   const report = { problems: [TROUBLE], flows: [], isTruncated: false, paths: [], floatingAddresses: [] };
   const scene = await startProjects(context, {
-    planes: { inspect: async () => report, probePath: async () => fail(), probePort: async () => fail() },
+    planes: {
+      inspect: async () => report,
+      probePath: async () => fail(),
+      probePort: async () => fail(),
+      readListeners: async () => [],
+    },
     machines: { ...noMachines, readLog: fail, listSnapshots: async () => fail(), saveGuest: async () => fail() },
   });
   const { api, owner } = scene;

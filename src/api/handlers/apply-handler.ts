@@ -58,6 +58,7 @@ export function applyPortsOf(ports: ServerPorts): ApplyPorts {
   return {
     trash: ports.trash,
     authorize: requireCall,
+    readListeners: (nodeId, listeners, signal) => ports.planes.readListeners(nodeId, listeners, signal),
     deleteImage: ({ project, name }, signal) => deleteImage(ports, { project, name }, signal),
     readEvidence: (project, query, signal) => readEvidence(ports, project, query, signal),
   };
@@ -65,7 +66,7 @@ export function applyPortsOf(ports: ServerPorts): ApplyPorts {
 
 export function createApplyHandler(ports: ServerPorts): ServiceImpl<typeof ApplyService> {
   const { admission, objects, applies, cache, clock } = ports;
-  const writers = { vms: admission, objects, images: ports.manifests, deleteImage: applyPortsOf(ports).deleteImage };
+  const writers = { ...applyPortsOf(ports), vms: admission, objects, images: ports.manifests };
 
   async function describe(plan: Plan, signal: AbortSignal) {
     const { steps, problems, targets, unchanged, appliedFrom, prunedVmIds, waits, warnings, restartReason } = plan;

@@ -99,6 +99,14 @@ export function createNodeNetworkHandler(ports: NodePorts): ServiceImpl<typeof N
     probeChallenges: async ({ hosts, thumbprint }, { signal }) => ({
       problem: await localPlane.probeChallenges({ hosts: parseHosts(hosts, "hosts"), thumbprint }, signal),
     }),
+    async readListeners({ listeners }) {
+      const parsed = listeners.map(({ protocol, hostAddress, hostPort }) => ({
+        protocol: parseChoice(protocol, ["tcp", "udp", "http", "https"], "protocol") ?? "tcp",
+        hostAddress,
+        hostPort,
+      }));
+      return { states: [...(await localPlane.readListeners(parsed))] };
+    },
     listAddressDrains: async () => ({ drains: [...(await localPlane.readAddressDrains())] }),
     readMemberUses: ({ vmId }, { values }) => localPlane.usesOf(vmId, callingNode(values)),
     readMemberHealth: ({ vmIds }) => ({ members: readMemberHealth(vmIds).map(healthToMessage) }),

@@ -24,10 +24,9 @@ export interface Conversion {
   /** Has the notes that an apply shows only once, each with a text that stays the same when its line moves. */
   readonly explanations: ReadonlyMap<string, string>;
   readonly services: readonly StackService[];
-  /** See `Translation` for these three. */
+  /** See `Translation` for these two. */
   readonly prefix: string;
   readonly addresses: ReadonlySet<string>;
-  readonly optionalVms: ReadonlySet<string>;
 }
 
 /** @throws ConfigError with all problems */
@@ -73,7 +72,6 @@ export function convertCompose(request: ProjectRequest, options: TranslationOpti
     toml,
     file: { ...file, tables },
     paths: project.paths,
-    optionalVms: translation.optionalVms,
     prefix: translation.prefix,
     addresses: translation.addresses,
     services: translated.services,

@@ -93,11 +93,11 @@ export async function askForStack(
     return await node.client(ApplyService).listStacks({ project, file: header, services: [...services], ...more });
   } catch (error) {
     const { code } = fromRpcError(error);
+    // Such a server cannot say which ports VMs have. Moving them to services would restart the VMs.
+    if (code === forOlderPeers("stacks", "UNIMPLEMENTED"))
+      return create(ListStacksResponseSchema, { portUses: { vmPorts: more.addresses ?? [] } });
     // The apply creates the project, or says what is wrong with it or with the files.
-    const isLeftToApply = ["OBJECT_NOT_FOUND", "INVALID_ARGUMENT", forOlderPeers("stacks", "UNIMPLEMENTED")].includes(
-      code,
-    );
-    if (isLeftToApply) return create(ListStacksResponseSchema);
+    if (code === "OBJECT_NOT_FOUND" || code === "INVALID_ARGUMENT") return create(ListStacksResponseSchema);
     throw error;
   }
 }

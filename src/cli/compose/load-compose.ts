@@ -1,10 +1,8 @@
 /** Makes the request of an apply from Compose files: find their stack ─► translate ─► leave out what is not meant. */
 import type { ApplyProblem } from "#gen/api/blixard/v1/apply_pb.ts";
-import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { VolumeService } from "#gen/api/blixard/v1/volume_pb.ts";
 import { describe, listFirst } from "#model/names.ts";
 import { comparableName } from "#model/stack.ts";
-import { fromRpcError } from "#wire/rpc-error.ts";
 import type { CommandContext } from "../context.ts";
 import { shortHash } from "../file/file-place.ts";
 import { moveToProject } from "../file/move-to-project.ts";
@@ -65,17 +63,15 @@ export async function loadCompose(
   const plain = { isPrinted: false, reachesLan: true, stack: found.stack, volumes };
   const first = convert(plain);
   const { tables } = first.loaded;
-  const { optionalVms, addresses } = first.conversion;
-  // Only --prune can replace a group, and a file that was applied without that option must not begin to need it.
-  const keptGroups = choice.prune ? new Set<string>() : await findGroups(context, tables, optionalVms);
+  const { addresses } = first.conversion;
   // The right is only needed to add ranges. So a colleague who lacks it does not take them from a network that has them.
   const networks = tables.filter(({ format, values }) => format.kind === "network" && values["egress_ranges"]);
   const problems = networks.length === 0 ? [] : await validate(networks);
   const isDenied = problems.some(({ code, field }) => code === "PERMISSION_DENIED" && field.includes("egressRanges"));
-  const { substitutes = {} } =
+  const { substitutes = {}, portUses } =
     addresses.size === 0 ? {} : await askForStack(context, found, { withoutStatus: true, addresses: [...addresses] });
-  const options = { ...plain, reachesLan: !isDenied, keptGroups, substitutes };
-  const isPlain = !isDenied && keptGroups.size === 0 && Object.keys(substitutes).length === 0;
+  const options = { ...plain, reachesLan: !isDenied, substitutes, portUses };
+  const isPlain = !isDenied && portUses === undefined;
   const { conversion, loaded } = isPlain ? first : convert(options);
 
   const shownNotes: string[] = [];
@@ -131,27 +127,4 @@ function requestFor(
   const further = [...named, ...serviceNames.filter((service) => running.has(comparableName(service)))];
   const furtherServices = further.filter((service) => !loaded.activeServices.includes(service));
   return { ...given, furtherServices, ...(name !== loaded.name && { projectName: name }) };
-}
-
-/** Returns those of the names that the cluster has as groups. */
-async function findGroups(
-  { node }: CommandContext,
-  tables: readonly Table[],
-  names: ReadonlySet<string>,
-): Promise<ReadonlySet<string>> {
-  const found = new Set<string>();
-  for (const {
-    format,
-    declaration: { name, project },
-  } of tables) {
-    if (format.kind !== "vm" || !names.has(name)) continue;
-    try {
-      await node.client(GroupService).getGroup({ name, project });
-      found.add(name);
-    } catch (error) {
-      // The group or its project does not exist, or else the apply says what is wrong.
-      if (fromRpcError(error).fault !== "user") throw error;
-    }
-  }
-  return found;
 }

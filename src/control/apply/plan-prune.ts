@@ -189,7 +189,7 @@ export function planDeletion(planning: Planning, object: StoredObject): readonly
     });
   }
   const kind = kindNamed(object.kind);
-  if (kind === undefined) return planImageDeletion(planning, object);
+  if (kind === undefined) return [planImageDeletion(planning, object)];
   planning.authorize(kind, "delete", object.project);
   const found = view.object(kind, object.project, object.name);
   // Refuses what is protected. A VM that has the volume now gives it up first.
@@ -201,12 +201,10 @@ export function planDeletion(planning: Planning, object: StoredObject): readonly
   return [stepFor("delete", object, { verb: "delete", kind, input }, { lostDisks })];
 }
 
-/** The image stays for an undo, unless its project goes, or the user deletes the whole stack with its data. */
-function planImageDeletion({ view, header, isInApply }: Planning, image: StoredObject): readonly Step[] {
-  const project = { kind: projectKind.name, project: image.project, name: image.project };
-  if (header.pruneAll && (!header.keepData || isInApply(project)))
-    return [stepFor("delete", image, (writers, _request, signal) => writers.deleteImage(image, signal))];
-  return isPrunedImage(view, image) ? [] : [pruneImageStepFor(image)];
+/** The image stays for an undo, unless the user deletes the whole stack. */
+function planImageDeletion({ header }: Planning, image: StoredObject): Step {
+  if (!header.pruneAll) return pruneImageStepFor(image);
+  return stepFor("delete", image, (writers, _request, signal) => writers.deleteImage(image, signal));
 }
 
 function followsApply({ view, isInApply }: Planning, user: ObjectName): boolean {

@@ -98,7 +98,8 @@ function findExit({ subject, fresh, old, hasFallback }: Trial): Reason | undefin
     const getsAnotherTry = !hasFallback && exits.length < COLD_START_EXITS && vm.status.completion === undefined;
     const exit = (getsAnotherTry ? undefined : exits[0]) ?? findFailedStart(vm, old);
     if (exit === undefined) continue;
-    const where = subject === undefined ? "" : `${subject} ended on ${nameOfMember(member)}: `;
+    const onNode = vm.status.errorCode === "PORT_TAKEN" ? `on node ${vm.placement?.nodeId}, ` : "";
+    const where = subject === undefined ? onNode : `${subject} ended on ${nameOfMember(member)}: `;
     return { reason: "member_exited", message: where + describeExit(exit) };
   }
   return undefined;

@@ -30,8 +30,10 @@ export function verdictOfGroup(view: KindView, group: ObjectOf<Group>, number: n
 export function verdictOfVm(vm: Vm, nowMs: number): Verdict {
   const { release, pending } = vm.intent;
   const { phase, problem } = standingOf(vm, []);
-  if (release?.state === "waiting" || release?.state === "proving")
-    return { kind: "pending", reason: "observing", message: problem || release.reason || "it has yet to prove itself" };
+  if (release?.state === "waiting" || release?.state === "proving") {
+    const awaited = release.mustComplete ? "its program has yet to complete" : "it has yet to prove itself";
+    return { kind: "pending", reason: "observing", message: problem || release.reason || awaited };
+  }
   const isRejected = release?.state === "failed" || (release?.state === "undone" && pending !== undefined);
   if (isRejected && vm.intent.desiredState === "running")
     return { kind: "bad", reason: release.fault ?? "failed", message: release.reason };

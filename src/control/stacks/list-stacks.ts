@@ -4,7 +4,7 @@ import type { Stack } from "#gen/api/blixard/v1/stack_pb.ts";
 import { hasRole, type Principal, requireRole } from "#model/access/principal.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { checkStackRequest, checkTexts } from "./check-request.ts";
-import { planSubstitutes } from "./plan-substitutes.ts";
+import { findPortUses, planSubstitutes } from "./plan-substitutes.ts";
 import { describeStack, findStacks, idsOf, stacksNamed } from "./read-stacks.ts";
 import { findRenamed, kinshipOf, livingStacks, recogniseStack, requireOwnName } from "./recognise-stack.ts";
 import { statusOfService } from "./service-status.ts";
@@ -51,6 +51,7 @@ export function findStackOfFile(
     stacks: own === undefined ? [] : [shown(view, own, withoutStatus)],
     similar: similar.map((stack) => shown(view, stack, true)),
     substitutes: isOperator ? planSubstitutes(view, { ...file, project, own, addresses }) : {},
+    portUses: findPortUses(view, project, addresses),
   };
 }
 

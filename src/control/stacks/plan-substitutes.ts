@@ -5,7 +5,7 @@
 import { hash } from "node:crypto";
 import { type Stack, StackNameSource } from "#gen/api/blixard/v1/stack_pb.ts";
 import { findHolders } from "#kinds/claims.ts";
-import { claimOfHost, claimOfPort, claimOfRoutePath } from "#kinds/declared/ingress-claims.ts";
+import { claimOfHost, claimOfPort, claimOfRoutePath, rivalsOf } from "#kinds/declared/ingress-claims.ts";
 import type { Claim, ObjectName } from "#kinds/kind.ts";
 import { comparableName } from "#model/stack.ts";
 import { ANY_ADDRESS } from "#model/vm/vm-network.ts";
@@ -67,6 +67,23 @@ export function planSubstitutes(view: StoreView, request: SubstituteRequest): Re
     taken.add(substitute);
   }
   return Object.fromEntries(chosen);
+}
+
+/** See `PortUses`. */
+export function findPortUses(view: StoreView, project: string, addresses: readonly string[]) {
+  const claims = addresses.flatMap((address) => {
+    const port = readPort(address);
+    return port ? { address, claim: claimOfPort("", port) } : [];
+  });
+  const routed = claims.flatMap(({ address, claim }) =>
+    rivalsOf(view, claim).flatMap((rival) => (rival.scope === claim.scope ? [] : [[address, rival.value] as const])),
+  );
+  const isOfVm = (claim: Claim): boolean =>
+    findHolders(view, claim).some((holder) => holder.kind === "vm" && holder.project === project);
+  return {
+    routePorts: Object.fromEntries(routed),
+    vmPorts: claims.filter(({ claim }) => isOfVm(claim)).map(({ address }) => address),
+  };
 }
 
 function readPort(address: string) {

@@ -26,6 +26,7 @@ import type { Reason } from "../judge/verdict.ts";
 import { applyIdOf } from "#model/applied.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { ownMountsOf } from "#model/vm/vm-programs.ts";
+import { isCleanExit } from "#model/vm/vm-exit.ts";
 
 /** Returns the release that the VM has after a user's operation. */
 export function releaseAfter(kind: ChangeKind, vm: Vm, next: VmIntent): VmRelease | undefined {
@@ -46,7 +47,16 @@ export function releaseAfter(kind: ChangeKind, vm: Vm, next: VmIntent): VmReleas
   const mustProve = release?.state === "failed" || applyIdOf(operationId) !== undefined;
   const isRepeated = mustProve && (kind === "restart" || intent.desiredState === "stopped");
   if (!(isNew || isRepeated) || intent.owner !== undefined) return release;
-  return beginRelease(vm, timeMs, isNew);
+  const begun = beginRelease(vm, timeMs, isNew);
+  return applyIdOf(operationId) !== undefined && isExpectedToComplete(vm, next)
+    ? { ...begun, mustComplete: true }
+    : begun;
+}
+
+/** A check, or a restart after every end, shows that the new program is meant to keep running. */
+function isExpectedToComplete({ status: { completion, lastExit } }: Vm, { spec }: VmIntent): boolean {
+  const hasCompleted = completion !== undefined && lastExit !== undefined && isCleanExit(lastExit);
+  return hasCompleted && spec.restartPolicy !== "always" && spec.readyPort === 0 && spec.readyCommand === "";
 }
 
 /** An apply stops the VM on its way to other settings. When it starts again, nothing shows that it has served. */

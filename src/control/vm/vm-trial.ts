@@ -76,7 +76,7 @@ export function judgeVm({ member, evidence, observedMs }: VmTrial): Verdict {
   if (mayEnd && status.completion !== undefined && exit !== undefined && isCleanExit(exit)) return good;
   if (release?.state === "failed") return !isAboutRequests(release.fault) && hasProved([member], 1) ? good : pending;
   const hadRequests = evidence?.sources.some(({ oldTotal }) => (oldTotal?.requests ?? 0) > 0) === true;
-  return judgeVersion({
+  const verdict = judgeVersion({
     subject: undefined,
     count: 1,
     fresh: [member],
@@ -87,6 +87,9 @@ export function judgeVm({ member, evidence, observedMs }: VmTrial): Verdict {
     deadlineMs: deadlineMsOf(member),
     comparison: { evidence, observedMs, wantedMs: hadRequests ? COMPARISON_MS : 0, patienceMs: DEFAULT_DEADLINE_MS },
   });
+  // A program that still runs after the deadline may have become a server.
+  const awaitsEnd = release?.mustComplete === true && observedMs < DEFAULT_DEADLINE_MS;
+  return verdict.kind === "good" && awaitsEnd ? pending : verdict;
 }
 
 /** The node ends a boot that takes too long, and knows more about it. But it does not limit the wait for an image. */

@@ -17,7 +17,7 @@
 export const OLDEST_RELEASE = "0.2.0";
 
 /** This program announces it. A peer that announces none has level 0. */
-export const FEATURE_LEVEL = 10;
+export const FEATURE_LEVEL = 11;
 
 interface UpgradeFeature {
   readonly level: number;
@@ -87,6 +87,11 @@ export const upgradeFeatures = {
     since: "0.3.0",
     reason:
       "A server of 0.2.0 knows no staged images, and does not record who has last written an object. Beside one, an import takes its name at once, and a rollback infers the writer. A client of 0.2.0 stages nothing, and withdraws its imports by itself.",
+  },
+  listenerStates: {
+    level: 11,
+    since: "0.3.0",
+    reason: "A node of 0.2.0 cannot say whether it has opened a port. So an apply does not check the ports there.",
   },
 } as const satisfies Readonly<Record<string, UpgradeFeature>>;
 

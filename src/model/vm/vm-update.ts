@@ -18,7 +18,7 @@ import {
 } from "./vm-spec.ts";
 import { checkSecretReferences, type VmSecrets } from "../secret/vm-secrets.ts";
 import { parseVmPrograms, type VmProgram, withoutItemsOfRemoved } from "./vm-programs.ts";
-import { DATA_LABEL } from "../compose-labels.ts";
+import { DATA_LABEL, SERVICE_LABEL } from "../compose-labels.ts";
 
 export interface VmChanges {
   /** Absent fields stay as they are. Labels, variables, secrets, files, disks and volumes are added to those of the VM. */
@@ -87,6 +87,10 @@ export function costOf(
     return "next-start";
   // The root disk was made with the user data that comes back.
   if (name === "userData" && settings.some(({ spec }) => isLost(spec, name))) return "next-start";
+  const [before, after] = settings;
+  // A disk cannot shrink, but the root of a service of Compose is disposable.
+  const shrinksRoot = name === "diskSizeBytes" && before && after && after.imageDiskBytes < before.imageDiskBytes;
+  if (shrinksRoot && before.spec.labels[SERVICE_LABEL] !== undefined) return "new-root-disk";
   const { change = "never" } = vmFields[name];
   const hasRoot = settings.some(({ imageDiskBytes }) => imageDiskBytes > 0);
   return change === "new-root-disk" && !hasRoot ? "next-start" : change;

@@ -132,6 +132,8 @@ export interface VmRelease {
   readonly ignoredServiceIds: readonly string[];
   /** See `ready-patience.ts`. */
   readonly mustPassCheck?: boolean | undefined;
+  /** Its program has completed with the earlier settings, so running for a while proves nothing. */
+  readonly mustComplete?: boolean | undefined;
 }
 
 /** See `former-network.ts`. */

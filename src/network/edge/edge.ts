@@ -19,7 +19,7 @@ import { checkerUsers, openUserIds } from "#process/jail/user-ids.ts";
 import type { Charts } from "#model/usage.ts";
 import type { GuestTelemetry } from "#telemetry/guest-port.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import type { PublishedPort } from "#model/vm/vm-network.ts";
+import type { HostListener, ListenerFault } from "#model/network/host-listener.ts";
 import { createHealthChecks } from "../checks/health-checks.ts";
 import type { EgressGuard } from "../egress/egress-guard.ts";
 import { keepHolder } from "../floating/keep-holder.ts";
@@ -53,7 +53,7 @@ export interface Edge extends Pick<
   /** @param triesNames default true. A regular check must send nothing to the outside */
   report(networkId: string, triesNames?: boolean): Promise<Pick<NetworkReport, "problems" | "floatingAddresses">>;
   /** Returns whether this node accepts clients at a published port. Undefined: it is not wanted, or was not tried yet. */
-  listenerState(port: Omit<PublishedPort, "guestPort">): Promise<"open" | { readonly problem: string } | undefined>;
+  listenerState(port: HostListener): Promise<"open" | ListenerFault | undefined>;
 }
 
 export interface EdgeOptions extends Pick<ProgramHost, "runDir" | "etcDir" | "tools" | "clock"> {
@@ -196,7 +196,7 @@ export function createEdge(options: EdgeOptions): Edge {
     async listenerState(port) {
       if (port.protocol === "udp") return relay.listenerState(port);
       await proxy.settled();
-      return proxy.listenerState(port);
+      return proxy.listenerState(port, port.protocol);
     },
     usesOf: (networkId, vmAddress) => proxy.usesOf(networkId, vmAddress),
     onChecks: (listener) => void listeners.add(listener),

@@ -7,6 +7,7 @@ import { createServer } from "node:net";
 import { systemCodeOf } from "#base/system-error.ts";
 import { type OwnPorts, whyReserved } from "#model/cluster/own-ports.ts";
 import { ANY_ADDRESS } from "#model/vm/vm-network.ts";
+import type { ListenerFault } from "#model/network/host-listener.ts";
 import type { Frontend } from "./plan-proxy.ts";
 import { formatListener, type Listener, parseFrontendName } from "./proxy-names.ts";
 
@@ -26,7 +27,10 @@ const covers = (one: Listener, other: Listener): boolean =>
 const overlaps = (one: Listener, other: Listener): boolean => covers(one, other) || covers(other, one);
 
 /** Returns the problem of each frontend that must be left out. Of two that want one port, the one that has it keeps it. */
-export async function checkPorts(frontends: readonly Frontend[], holders: PortHolders): Promise<Map<Frontend, string>> {
+export async function checkPorts(
+  frontends: readonly Frontend[],
+  holders: PortHolders,
+): Promise<Map<Frontend, ListenerFault>> {
   const listenersOf = (names: readonly string[]) =>
     Map.groupBy(
       names.flatMap((name) => parseFrontendName(name) ?? []),
@@ -34,7 +38,7 @@ export async function checkPorts(frontends: readonly Frontend[], holders: PortHo
     );
   const [open, bound, openNames] = [listenersOf(holders.open), listenersOf(holders.bound), new Set(holders.open)];
   const accepted = new Map<number, Frontend[]>();
-  const problems = new Map<Frontend, string>();
+  const problems = new Map<Frontend, ListenerFault>();
 
   async function findObstacle(frontend: Frontend): Promise<string | undefined> {
     const { hostPort, hostAddress, isFloating } = frontend;
@@ -61,7 +65,7 @@ export async function checkPorts(frontends: readonly Frontend[], holders: PortHo
   )) {
     const obstacle = await findObstacle(frontend);
     if (obstacle === undefined) accepted.getOrInsert(frontend.hostPort, []).push(frontend);
-    else problems.set(frontend, describe(frontend, obstacle));
+    else problems.set(frontend, { cause: obstacle, problem: describe(frontend, obstacle) });
   }
   return problems;
 }

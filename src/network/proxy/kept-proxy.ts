@@ -25,6 +25,7 @@ import type { JailUser, UserIds } from "#process/jail/user-ids.ts";
 import { readOrEmptySync } from "#process/read-file.ts";
 import type { Metrics, Observer } from "#telemetry/port.ts";
 import { ensureMemoryFolder, findMemoryFolder, removeMemoryFolder } from "#process/memory-folder.ts";
+import type { ListenerFault } from "#model/network/host-listener.ts";
 import { readHaproxyVersion } from "../haproxy/haproxy-program.ts";
 import type { EdgeLinks } from "../links/edge-links.ts";
 import type { MemberUses } from "../network-plane.ts";
@@ -49,7 +50,7 @@ export interface ProxyOptions extends ProxyProgramOptions {
   onGoal(goal: ProxyGoal): void;
 }
 
-type ListenerState = "open" | { readonly problem: string };
+type ListenerState = "open" | ListenerFault;
 
 /** At this interval, the node notices a new HAProxy. */
 const CHECK_INTERVAL_MS = 10_000;
@@ -252,8 +253,8 @@ export class KeptProxy {
     const open = (await program.serving()?.readOpenFrontends()) ?? [];
     const bound = program.processes().flatMap(({ boundFrontends }) => boundFrontends);
     const refused = await checkPorts(whole.frontends, { open, bound, ownPorts });
-    for (const [{ name }, problem] of refused)
-      if (!isDeepStrictEqual(this.#listeners.get(name), { problem })) this.#options.logger.warn(problem);
+    for (const [{ name }, fault] of refused)
+      if (!isDeepStrictEqual(this.#listeners.get(name), fault)) this.#options.logger.warn(fault.problem);
     const plan = {
       ...whole,
       head: `# HAProxy ${readHaproxyVersion(tools)} in ${namespaceId}\n${whole.head}`,
@@ -264,13 +265,16 @@ export class KeptProxy {
     const keyDir = join(keys, "haproxy", "start");
     const waiting = isNeeded ? await program.apply({ plan: this.#plan, user, namespacePath, keyDir }) : [];
 
-    const failure = program.problem();
+    const problem = program.problem() ?? MUST_WAIT;
     const lacking = program.serving() === undefined ? plan.frontends : waiting;
-    const obstacles = new Map([...lacking.map((part) => [part, failure ?? MUST_WAIT] as const), ...refused]);
-    this.#problems = [...ofCertificates, ...[...obstacles].map(([{ networkIds }, text]) => ({ networkIds, text }))];
+    const obstacles = new Map([...lacking.map((part) => [part, { cause: problem, problem }] as const), ...refused]);
+    this.#problems = [
+      ...ofCertificates,
+      ...[...obstacles].map(([{ networkIds }, fault]) => ({ networkIds, text: fault.problem })),
+    ];
     this.#listeners = new Map<string, ListenerState>([
       ...plan.frontends.map(({ name }) => [name, "open"] as const),
-      ...[...obstacles].map(([{ name }, problem]) => [name, { problem }] as const),
+      ...[...obstacles].map(([{ name }, fault]) => [name, fault] as const),
     ]);
     return obstacles.size > 0 || isEmpty(wanted) ? RETRY_MS : CHECK_INTERVAL_MS;
   }

@@ -6,6 +6,7 @@ import { type OwnPorts, whyReserved } from "#model/cluster/own-ports.ts";
 import { isAlive } from "#process/identity.ts";
 import { readProcesses } from "#process/keeper/program-directory.ts";
 import type { Observer } from "#telemetry/port.ts";
+import type { ListenerFault } from "#model/network/host-listener.ts";
 import { createNetworkTools } from "../host/network-tools.ts";
 import type { EdgeLinks } from "../links/edge-links.ts";
 import { openOwnProgram, ownProgramDirOf, type OwnProgramHost } from "../programs/own-program.ts";
@@ -17,7 +18,7 @@ export interface UdpRelay {
   /** `plan` is called later, and once for several updates. Until the first one, the relay keeps its earlier ports. */
   update(plan: () => readonly UdpPort[]): void;
   /** Undefined: the port is not wanted, or was not tried yet. */
-  listenerState(port: { hostAddress: string; hostPort: number }): "open" | { readonly problem: string } | undefined;
+  listenerState(port: { hostAddress: string; hostPort: number }): "open" | ListenerFault | undefined;
   problemsOf(networkId: string): readonly string[];
   /** The relay goes on. */
   stop(): Promise<void>;
@@ -151,7 +152,7 @@ export function keepUdpRelay(options: UdpRelayOptions): UdpRelay {
       const found = wanted.find(({ address, port }) => address === hostAddress && port === hostPort);
       if (found !== undefined && openKeys.has(keyOf(found))) return "open";
       const problem = found && problemOf(found);
-      return problem === undefined ? undefined : { problem };
+      return found && problem !== undefined ? { cause: obstacles.get(found) ?? problem, problem } : undefined;
     },
     problemsOf: (id) => [...new Set(wanted.flatMap((port) => (port.networkId === id ? (problemOf(port) ?? []) : [])))],
     async stop() {

@@ -152,6 +152,21 @@ scenario("after a failed apply, a new VM gets the version of the image that has 
   );
 });
 
+scenario("what was staged for an apply that never comes takes no name, and is deleted", ONE, async (scene) => {
+  const view = () => scene.cluster.view();
+  const before = view().images.get("small")?.value.digest;
+  for (const name of ["small", "other"]) {
+    const [request] = importRequests(name, "default", 2);
+    Object.assign(request?.message?.value ?? {}, { appliedFrom: "set shop", isStaged: true });
+    await scene.client(ImageService).importImage(ReadableStream.from([request ?? {}]));
+  }
+  await scene.pass(2 * MINUTE_MS);
+  assert.deepEqual([view().earlierImages.size, view().images.has("other")], [1, true]);
+  await scene.pass(60 * MINUTE_MS);
+  assert.deepEqual([view().earlierImages.size, view().images.has("other")], [0, false]);
+  assert.equal(view().images.get("small")?.value.digest, before);
+});
+
 scenario("an undo spares a version of an image that was imported later", ONE, async (scene) => {
   const { apply, applies, ended } = filesIn(scene);
   await importForApply(scene, 2);

@@ -34,6 +34,7 @@ import { createSealingStore } from "#store/secret/sealing-store.ts";
 import { createServerKeyring, type OwnKeyFile } from "#daemon/secret/server-keyring.ts";
 import { type ApiListener, createApiListener, type Credentials } from "./api-listener.ts";
 import type { QuorumNotices } from "#gen/store/blixard/store/v1/notifier_pb.ts";
+import type { HostListener, ListenerState } from "#model/network/host-listener.ts";
 import { createSimulatedMessenger, type SimulatedReceivers } from "./receivers.ts";
 import { createSimulatedArchive, type SimulatedTargets } from "./archive.ts";
 import { createSimulatedIssuer, type SimulatedAuthority } from "./authority.ts";
@@ -41,7 +42,7 @@ import { createSimulatedImages } from "./images.ts";
 import type { Network } from "./network.ts";
 import { createKnock, createSimulatedPeers } from "./peer-connections.ts";
 import type { SimulatedProcess } from "./process.ts";
-import { busyProxies, problemOf, proxiedRequests } from "./programs.ts";
+import { busyProxies, problemOf, proxiedRequests, takenPorts } from "./programs.ts";
 import { createRemoteStore } from "./remote-store.ts";
 import type { Scheduler } from "./scheduler.ts";
 
@@ -150,6 +151,12 @@ export async function startDaemon(
     capabilities: await runtime.start(),
     networks: {
       ...networks,
+      readListeners: async (listeners: readonly HostListener[]) =>
+        listeners.map(({ hostPort }): ListenerState =>
+          hostPort === takenPorts.get(machine.host)
+            ? { kind: "closed", cause: "another program uses the port" }
+            : { kind: "open" },
+        ),
       listRecentRequests: () => proxiedRequests.get(machine.host) ?? [],
       usesOf: async (vmId: string, homeId: string) => ({
         ...(await networks.usesOf(vmId, homeId)),

@@ -14,6 +14,8 @@ export const agesMs = new WeakMap<SimulatedGuest, number>();
 export const ailingGuests = new WeakSet<SimulatedGuest>();
 /** The proxy of each of these machines has a request in progress, to every member that asks. */
 export const busyProxies = new WeakSet<SimulatedHost>();
+/** Another program on each of these machines has this port. */
+export const takenPorts = new WeakMap<SimulatedHost, number>();
 /** The proxy of each of these machines has counted these. */
 export const proxiedRequests = new WeakMap<SimulatedHost, readonly RecentRequests[]>();
 

@@ -44,7 +44,7 @@ export const apply = defineCommand({
   options: {
     ...waitOptions,
     restart: flag(
-      "Restart running VMs with pending changes, one at a time, and wait. A VM that must give something up may stop first.",
+      "Restart VMs with pending changes, also those that have completed, one at a time, and wait. Compose files always do. A VM that must give something up may stop first.",
     ),
     replaceRootDisk: flag("Accept that the content of persistent root disks is lost, where VMs need new ones."),
     ...consentOptions,

@@ -116,7 +116,7 @@ export function pendingLines({ unsettledVms }: ApplyPlan): readonly string[] {
   return [
     ...undone.map((vm) => printable(`vm ${vm.name}: ${releaseText(vm)}`)),
     printable(
-      `Changes are pending until the next start of ${list}. \`blixard apply --restart\` restarts running VMs one at a time.`,
+      `Changes are pending until the next start of ${list}. \`blixard apply --restart\` restarts them one at a time.`,
     ),
   ];
 }

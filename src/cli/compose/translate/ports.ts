@@ -1,7 +1,7 @@
 /** Published ports and routes. A port answers where it would with Docker, on every node, and nowhere else. */
 import { isIPv4, isIPv6 } from "node:net";
 import { MAXIMUM_SERVICE_PORTS } from "#model/network/service-ports.ts";
-import { ANY_ADDRESS, MAXIMUM_PUBLISHED_PORTS, type PublishedPort } from "#model/vm/vm-network.ts";
+import { ANY_ADDRESS, isOnEveryMachine, MAXIMUM_PUBLISHED_PORTS, type PublishedPort } from "#model/vm/vm-network.ts";
 import { parsePublishedPorts } from "../../vm/vm-input.ts";
 import {
   entriesOf,
@@ -43,8 +43,48 @@ export function readPorts(translation: Translation, service: Service): readonly 
   ];
 }
 
-function hostPortOf(translation: Translation, { hostAddress, hostPort, protocol }: PublishedPort): number {
-  return hostPort === 0 ? 0 : Number(translation.substituteFor(`${hostAddress}:${hostPort}/${protocol}`) ?? hostPort);
+function addressOf({ hostAddress, hostPort, protocol }: PublishedPort): string {
+  return `${hostAddress}:${hostPort}/${protocol}`;
+}
+
+function hostPortOf(translation: Translation, port: PublishedPort): number {
+  return port.hostPort === 0 ? 0 : Number(translation.substituteFor(addressOf(port)) ?? port.hostPort);
+}
+
+const USUAL_SCHEMES: Readonly<Record<number, string>> = { 80: "http", 443: "https" };
+
+function usualSchemeOf({ hostAddress, hostPort, protocol }: PublishedPort): string | undefined {
+  return protocol === "tcp" && isOnEveryMachine(hostAddress) ? USUAL_SCHEMES[hostPort] : undefined;
+}
+
+/** Docker still needs `80:80` in a file whose service has got a route. So the route takes that port's place. */
+export function withoutRoutedPorts(
+  { options, report }: Translation,
+  { services }: Machine,
+  ports: readonly Port[],
+): readonly Port[] {
+  const routes = services.flatMap(({ settings }) => itemsOf(settings, "route"));
+  const hasHttps = routes.some(
+    (route) => flagOf(route, "https") !== false || valueAt(route, "certificate") !== undefined,
+  );
+  return ports.filter((port) => {
+    const scheme = options.portUses ? options.portUses.routePorts[addressOf(port)] : usualSchemeOf(port);
+    const isRouted = scheme === "http" ? routes.length > 0 : scheme === "https" && hasHttps;
+    if (isRouted)
+      report.note(port.origin, `its route answers at port ${port.hostPort} instead, and only for its host names`);
+    return !isRouted;
+  });
+}
+
+/**
+ * The members of a group cannot have a fixed port themselves. A VM could give one up only by a restart, so it also leaves
+ * those to a service that a route may take over. Only a VM that release 0.2.0 has given such a port keeps it.
+ */
+export function needsService({ options }: Translation, kind: string, port: Port): boolean {
+  if (kind === "group") return port.hostPort !== 0;
+  return (
+    kind === "vm" && usualSchemeOf(port) !== undefined && options.portUses?.vmPorts.includes(addressOf(port)) !== true
+  );
 }
 
 function readPort({ report }: Translation, port: Value): readonly PublishedPort[] {
@@ -100,7 +140,7 @@ export function publishedText(port: Port): string {
   return `${port.hostAddress}:${port.hostPort}:${port.guestPort}${suffixOf(port)}`;
 }
 
-/** The members of a group cannot have a fixed port themselves. A service has the ports of the nodes as its own. */
+/** A service has the ports of the nodes as its own. */
 export function publishByServices(translation: Translation, machine: Machine, ports: readonly Port[]): void {
   for (let start = 0; start < ports.length; start += MAXIMUM_SERVICE_PORTS) {
     const some = ports.slice(start, start + MAXIMUM_SERVICE_PORTS);

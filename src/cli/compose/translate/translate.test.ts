@@ -47,6 +47,19 @@ test("services become groups, VMs, programs and jobs, in their order", () => {
   ]);
 });
 
+test("a route takes the place of 80:80, and neither changes the VM behind them", () => {
+  const convert = (more: string) =>
+    convertProject(
+      `${services(`web: { image: app, volumes: [v:/v], ports: ["80:80", "22:22"]${more} }`)}volumes: { v: }`,
+    );
+  const [published, routed] = [convert(""), convert(", x-blixard: { route: { host: shop.test, port: 80 } }")];
+  assert.deepEqual(published.table("service", "shop-web-ports")["publish"], ["0.0.0.0:80"]);
+  assert.deepEqual(namesOf(routed.all("service")), ["shop-web-routes"]);
+  assert.match(routed.notes, /its route answers at port 80 instead/);
+  assert.deepEqual(routed.table("vm", "shop-web"), published.table("vm", "shop-web"));
+  assert.deepEqual(routed.table("vm", "shop-web")["publish"], ["0.0.0.0:22:22"]);
+});
+
 test("a service between two programs of a VM joins it, and the VM is ready only when it has completed", () => {
   const project = convertProject(
     `${services(

@@ -14,7 +14,16 @@ import { type Machine, planMachines, planOrder, planStartOrder } from "./machine
 import { type Mount, planMounts } from "./mounts.ts";
 import { objectName, programName } from "./names.ts";
 import { aliasesOf, declareNetwork, extraHostsOf, hostnameOf, isSealed, type Member, networksOf } from "./networks.ts";
-import { declareRoutes, type Port, publishByServices, publishedText, readPorts, refuseSharedPorts } from "./ports.ts";
+import {
+  declareRoutes,
+  needsService,
+  type Port,
+  publishByServices,
+  publishedText,
+  readPorts,
+  refuseSharedPorts,
+  withoutRoutedPorts,
+} from "./ports.ts";
 import { addCheck, addProgram, wholeMebibytes } from "./programs.ts";
 import { type Condition, readServices, restartsAlways, restartsOnFailure, type Service } from "./services.ts";
 import { type DeclaredMachine, stackServicesOf } from "./stack-services.ts";
@@ -95,7 +104,7 @@ function declareMachine(translation: Translation, machine: Machine, plans: Plans
   const ports = publishedPortsOf(translation, machine);
   // Only a single VM can be tied to the machine that has an address.
   const isTied = ports.some(({ hostAddress }) => !isOnEveryMachine(hostAddress));
-  const kind = isJob ? "job" : hasVolumes || isTied || staysStopped(translation, machine) ? "vm" : "group";
+  const kind = isJob ? "job" : hasVolumes || isTied || staysStopped(machine) ? "vm" : "group";
   const table = translation.declare(kind, name, main.value);
   const after = plans.order.get(machine);
   table.set("image", plans.images.get(main), valueAt(main.value, "image"));
@@ -109,8 +118,8 @@ function declareMachine(translation: Translation, machine: Machine, plans: Plans
   if (networks.length > 0 && !isJob) table.set("aliases", aliasesOf(translation, machine, plans.services));
   table.set("hostname", hostnameOf(translation, main, kind === "group"), valueAt(main.value, "hostname"));
   table.set("extra_hosts", extraHostsOf(translation, machine), valueAt(main.value, "extra_hosts"));
-  const { shared = [], own = [] } = Object.groupBy(ports, ({ hostPort }) =>
-    kind === "group" && hostPort !== 0 ? "shared" : "own",
+  const { shared = [], own = [] } = Object.groupBy(withoutRoutedPorts(translation, machine, ports), (port) =>
+    needsService(translation, kind, port) ? "shared" : "own",
   );
   table.set("publish", own.map(publishedText), own[0]?.origin);
   publishByServices(translation, machine, shared);
@@ -127,20 +136,11 @@ function declareMachine(translation: Translation, machine: Machine, plans: Plans
 }
 
 /** A group would start a program again that has completed, and a job would wait for one that lasts. A VM suits both. */
-function staysStopped({ options, report, optionalVms }: Translation, { name, services }: Machine): boolean {
+function staysStopped({ services }: Machine): boolean {
   const [{ value, lifetime, count }] = services;
   if (count !== undefined) return false;
   if (lifetime !== "unknown" || !restartsOnFailure(value)) return lifetime === "may end";
-  if (services.some(({ settings }) => entriesOf(settings).some(([key]) => isOnlyForGroups(key)))) return false;
-  if (options.keptGroups?.has(name) !== true) {
-    optionalVms.add(name);
-    return true;
-  }
-  report.warn(
-    valueAt(value, "restart") ?? value,
-    `the group ${name} starts its program again also when that has completed. --prune replaces it with a VM, which stays stopped. To keep the group, set x-blixard.job: false`,
-  );
-  return false;
+  return !services.some(({ settings }) => entriesOf(settings).some(([key]) => isOnlyForGroups(key)));
 }
 
 function isOnlyForGroups(key: string): boolean {

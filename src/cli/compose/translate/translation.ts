@@ -3,6 +3,7 @@ import { dirname, isAbsolute, relative, resolve, sep } from "node:path";
 import type { Stack } from "#gen/api/blixard/v1/stack_pb.ts";
 import { MAXIMUM_SUBSTITUTIONS } from "#config/read-section.ts";
 import { escapeReferences } from "#model/applied.ts";
+import type { PortUses } from "#gen/api/blixard/v1/apply_pb.ts";
 import { tableFormats } from "../../file/file-format.ts";
 import type { Project } from "../read/load-project.ts";
 import { EXTENSION } from "../read/shapes.ts";
@@ -20,14 +21,14 @@ export interface TranslationOptions {
   readonly reachesLan: boolean;
   /** The folders that each `[[image]]` declares with `VOLUME`. Only a command that reads the images knows them. */
   readonly imageVolumes?: ReadonlyMap<string, readonly string[]> | undefined;
-  /** The cluster has these `optionalVms` as groups, which stay. */
-  readonly keptGroups?: ReadonlySet<string> | undefined;
   /** The cluster has this stack of the project now. */
   readonly stack?: Stack | undefined;
   /** Its project has these volumes. */
   readonly volumes?: readonly Omit<StoredVolume, "isOfStack">[] | undefined;
   /** See `ListStacksResponse.substitutes`. */
   readonly substitutes?: Readonly<Record<string, string>> | undefined;
+  /** These say who has the published ports in the cluster. Default: routes listen at 80 and 443, and no VM has a port. */
+  readonly portUses?: PortUses | undefined;
 }
 
 interface ObjectOfService {
@@ -44,8 +45,6 @@ export class Translation {
   readonly settings: Value | undefined;
   /** The TOML names these besides the project's variables. */
   readonly madeVariables = new Map<string, string>();
-  /** These VMs would be groups without `restart: on-failure`. */
-  readonly optionalVms = new Set<string>();
   /** See `ListStacksRequest.addresses`. */
   readonly addresses = new Set<string>();
   readonly #objects = new Map<string, Map<string, ObjectOfService>>();

@@ -56,6 +56,9 @@ import {
   rewrite,
 } from "./plan-admission.ts";
 import { stackOfRecord } from "./plan-history.ts";
+import { observePorts } from "./check-ports.ts";
+import type { ApplyPorts } from "./journal.ts";
+import { findClosedPorts, findWantedPorts } from "./plan-ports.ts";
 import { planNext } from "./plan-next.ts";
 import { findLost, isProvided, planRecord } from "./plan-record.ts";
 import { withNotes } from "./plan-report.ts";
@@ -115,6 +118,17 @@ export function createApplyRequests(options: ApplyRequestOptions) {
     );
   }
 
+  /** A file that has not changed must not succeed while one of its ports is closed. */
+  async function hasClosedPort(
+    plan: Plan,
+    record: StoredApply,
+    ports: Pick<ApplyPorts, "readListeners">,
+    signal: AbortSignal,
+  ) {
+    const observed = await observePorts(ports, findWantedPorts(view(), plan.targets, authorshipOf(record)), signal);
+    return findClosedPorts(observed)[0]?.state.kind === "closed";
+  }
+
   async function answer(plan: Plan | undefined, id: string, signal: AbortSignal): Promise<Accepted> {
     const record = await awaitFirstChanges(options, id, signal);
     const changes = (await Array.fromAsync(parts.readChanges(id, 0, { signal }))).flat();
@@ -122,7 +136,11 @@ export function createApplyRequests(options: ApplyRequestOptions) {
   }
 
   /** @throws BlixardError INVALID_ARGUMENT for the header, APPLY_IN_PROGRESS, STORE_*. The plan has all others */
-  async function apply(given: ApplyInput, writers: Writers, signal: AbortSignal): Promise<Accepted> {
+  async function apply(
+    given: ApplyInput,
+    writers: Writers & Pick<ApplyPorts, "readListeners">,
+    signal: AbortSignal,
+  ): Promise<Accepted> {
     const header = { ...given.header, deferPruning: true, onlyIfComplete: false };
     const input = { ...given, header };
     // The plan must see all that an earlier apply has written, also through another server.
@@ -154,7 +172,7 @@ export function createApplyRequests(options: ApplyRequestOptions) {
     };
     await storeStacks(options, input, plan, record.apply.created, signal);
     const isFollowing = findPredecessors(view(), record).some((other) => isRunning(other.apply));
-    if (isFollowing || hasWork(plan, record))
+    if (isFollowing || hasWork(plan, record) || (await hasClosedPort(plan, record, writers, signal)))
       return answer(plan, await storeApply(options, record, items, input.principal, signal), signal);
     await supersedeFailures(options, record, input.principal, signal);
     return unstored;

@@ -1,13 +1,15 @@
 /**
- * Writes all steps but the last deletions, and waits until every object works. An apply and its rollback both do that.
+ * Writes all steps but the last deletions, and waits until every object works and its ports are open. An apply and its rollback both do that.
  * `plan-next.ts` decides each turn of the loop.
  *
  * A plan reads every object, so it is made again only while a node has to free something, and after a refusal. Steps that
  * wait for their turn stay in memory.
  */
+import { ApplyState } from "#gen/api/blixard/v1/apply_pb.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Plan } from "../plan-apply.ts";
 import { authorshipOf } from "./authorship.ts";
+import { checkPorts } from "./check-ports.ts";
 import {
   type ApplyContext,
   type Goal,
@@ -58,12 +60,14 @@ export async function converge(context: ApplyContext, given: Goal): Promise<Conv
 /** @param stalledBeforeMs see `Facts.stalledMs` */
 async function followPlan(
   context: ApplyContext,
-  goal: Goal,
+  given: Goal,
   plan: RecordPlan,
   stalledBeforeMs: number,
 ): Promise<PlanEnd> {
   const { journal, view } = context;
-  const { isRollback, header, items } = goal;
+  const { isRollback, header, items } = given;
+  let goal = given;
+  let hasOpenPorts = false;
   const intervalMs = intervalMsOf(plan.targets.length);
   const ended = (result: Partial<Convergence>): PlanEnd => ({ kind: "ended", result: { goal, ...result } });
   let { steps } = plan;
@@ -71,6 +75,12 @@ async function followPlan(
     const record = journal.record();
     const facts = { view: view(), judge: judgeNow(context, plan), authorship: authorshipOf(record), plan, steps };
     const next = planNext({ ...facts, isRollback, restartsVms: header.restart, stalledMs });
+    // A second copy can take hours, and a rollback for a closed port must not wait for it.
+    if (!hasOpenPorts && (next.kind === "converged" || (next.kind === "wait" && next.state === ApplyState.COPYING))) {
+      const checked = await checkPorts(context, goal, plan.targets);
+      if (checked.failure !== undefined) return ended(checked);
+      [goal, hasOpenPorts] = [checked.goal, true];
+    }
     switch (next.kind) {
       case "fail":
         return ended({ failure: next.failure, rollsBack: next.rollsBack });

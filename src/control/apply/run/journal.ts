@@ -37,6 +37,7 @@ import { unchanged } from "#store/writes/transaction-parts.ts";
 import { createVmWriter } from "#store/writes/vm-writer.ts";
 import { withConditions } from "#store/writes/with-conditions.ts";
 import type { Telemetry } from "#telemetry/port.ts";
+import type { HostListener, ListenerState } from "#model/network/host-listener.ts";
 import { createObjectAdmission, type ObjectAdmissionOptions } from "../../objects/object-admission.ts";
 import { createVmAdmission } from "../../vm/vm-admission.ts";
 import type { Caller, Step, Writers } from "../steps.ts";
@@ -49,6 +50,12 @@ export interface ApplyPorts extends Pick<Writers, "deleteImage"> {
   readonly trash: Pick<Trash, "restore">;
   /** See `Caller.authorize`. */
   authorize(principal: Principal, kind: Kind, verb: "create" | "update" | "delete", project: string): void;
+  /** The answers have the order of the listeners. @throws if the node does not answer */
+  readonly readListeners: (
+    nodeId: string,
+    listeners: readonly HostListener[],
+    signal: AbortSignal,
+  ) => Promise<readonly ListenerState[]>;
   /** Returns undefined if the nodes that answer have nothing. */
   readEvidence(project: string, query: EvidenceQuery, signal: AbortSignal): Promise<ProblemEvidence | undefined>;
 }

@@ -24,6 +24,7 @@ import { timeFromMessage } from "#wire/common-codec.ts";
 import { verdictOfGroup, verdictOfVm } from "../../judge/read-verdict.ts";
 import type { Dependency } from "../plan-after.ts";
 import type { Authorship } from "./authorship.ts";
+import { owesRun } from "./plan-starts.ts";
 import type { Plan } from "../plan-apply.ts";
 import { releaseHints } from "#kinds/declared/group/group-texts.ts";
 
@@ -190,7 +191,7 @@ function judgeJob({ view, authorship }: Judged, { project, name }: ObjectName): 
   const own = runs.find(
     (run) => authorship.isOwn(run.requested) || (authorship.includes(run.requested) && isActive(run)),
   );
-  const run = own ?? (runsAtCreation(job.spec) ? runs[0] : undefined);
+  const run = own ?? (runsAtCreation(job.spec) && !owesRun(job) ? runs[0] : undefined);
   if (run === undefined || run.state === JobRunState.SUCCEEDED) return GOOD;
   const isOwn = own !== undefined;
   if (isActive(run))

@@ -9,7 +9,9 @@ import { type Apply, ApplyState } from "#gen/api/blixard/v1/apply_pb.ts";
 import { isRunning } from "#kinds/apply-state.ts";
 import { deleteList } from "#store/repositories/apply-repository.ts";
 import { PROBATION_MS } from "../../judge/read-verdict.ts";
+import { servesClients } from "../handovers.ts";
 import { authorshipOf } from "./authorship.ts";
+import { checkPorts } from "./check-ports.ts";
 import { type ApplyContext, type Goal, intervalMsOf, judgeNow, type PhaseResult } from "./context.ts";
 import { converge } from "./converge.ts";
 import { isEarlier } from "./earlier.ts";
@@ -22,7 +24,7 @@ import { prune } from "./prune.ts";
 type PhaseAction = (context: ApplyContext, goal: Goal) => Promise<PhaseResult>;
 
 interface Phase {
-  readonly name: "converge" | "prune" | "succeed" | "probation";
+  readonly name: "converge" | "prune" | "check-ports" | "succeed" | "probation";
   readonly isDue: (apply: Apply) => boolean;
   readonly run: PhaseAction;
   /** It is undefined if the phase changes no object. */
@@ -31,7 +33,8 @@ interface Phase {
 
 export const PHASES: readonly Phase[] = [
   { name: "converge", isDue: isConverging, run: convergeToFile, undo: returnToEarlierSettings },
-  { name: "prune", isDue: ({ state }) => state === ApplyState.PRUNING, run: prune, undo: restoreFromTrash },
+  { name: "prune", isDue: isPruning, run: prune, undo: restoreFromTrash },
+  { name: "check-ports", isDue: isPruning, run: checkHandedPorts, undo: undefined },
   { name: "succeed", isDue: isRunning, run: succeed, undo: undefined },
   { name: "probation", isDue: ({ isOnProbation }) => isOnProbation, run: watchProbation, undo: undefined },
 ];
@@ -41,6 +44,10 @@ const PROBATION_INTERVALS = 8;
 
 function isConverging({ state }: Apply): boolean {
   return state === ApplyState.WRITING || state === ApplyState.RELEASING || state === ApplyState.COPYING;
+}
+
+function isPruning({ state }: Apply): boolean {
+  return state === ApplyState.PRUNING;
 }
 
 async function convergeToFile(context: ApplyContext, goal: Goal): Promise<PhaseResult> {
@@ -60,6 +67,12 @@ async function restoreFromTrash({ journal, view, ports }: ApplyContext, goal: Go
   for (const step of planRestores(findLost(view(), goal.items.filter(isEarlier)), ports))
     await journal.write([step], new Set());
   return { goal };
+}
+
+/** `converge` has checked the other ports. A service or a route that succeeds a pruned one has only now got its own. */
+function checkHandedPorts(context: ApplyContext, goal: Goal): Promise<PhaseResult> {
+  const objects = context.journal.earlier().map(({ earlier }) => earlier.object);
+  return checkPorts(context, goal, objects.filter(servesClients));
 }
 
 async function succeed(context: ApplyContext, goal: Goal): Promise<PhaseResult> {

@@ -1,6 +1,6 @@
 /** Finds the restarts of VMs and the runs of jobs that an apply still owes. They follow from what is stored. Pure. */
 import { type Job, JobRunState } from "#gen/api/blixard/v1/job_pb.ts";
-import { jobKind } from "#kinds/declared/job/job.ts";
+import { jobKind, settingsOf } from "#kinds/declared/job/job.ts";
 import { runsAtCreation } from "#kinds/declared/job/job-texts.ts";
 import { activeRunOf, assignedOf, requestRun } from "#kinds/declared/job/runs.ts";
 import { withNewestSecrets } from "#kinds/declared/secret/vm-secrets.ts";
@@ -8,6 +8,7 @@ import { type ObjectName, type ObjectOf, pathOf } from "#kinds/kind.ts";
 import { isStopped, needsStop } from "#model/vm/vm-intent.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import { SERVICE_LABEL } from "#model/compose-labels.ts";
 import type { Plan } from "../plan-apply.ts";
 import { type Step, type StepCall, stepFor, type DeclaredObject } from "../steps.ts";
 import type { Authorship } from "./authorship.ts";
@@ -37,7 +38,7 @@ function findRestart(view: StoreView, target: DeclaredObject, authorship: Author
   const stored = content.case === "vm" && !content.value.stopped ? view.findVm(target.name, target.project) : undefined;
   if (stored === undefined) return undefined;
   const vm = { ...stored, intent: withNewestSecrets(view, stored.intent) };
-  const { intent, status } = vm;
+  const { intent } = vm;
   const request = (kind: "restart" | "stop" | "start"): Step =>
     stepFor(kind === "stop" ? "stop" : "restart", target, ({ vms }, given, signal) =>
       vms.changeVm(kind, { ...given, vm: intent.id }, signal),
@@ -45,9 +46,7 @@ function findRestart(view: StoreView, target: DeclaredObject, authorship: Author
   const [newest] = intent.operations;
   if (newest?.kind === "stop" && authorship.isOwn(newest))
     return { vm, hasBegun: true, step: isStopped(vm) ? request("start") : undefined };
-  // A guest that has ended by itself, such as a batch, does not run again because of a change.
-  const hasEnded = status.state === "stopped" && status.completion !== undefined;
-  if (intent.pending === undefined || intent.desiredState !== "running" || hasEnded) return undefined;
+  if (intent.pending === undefined || intent.desiredState !== "running") return undefined;
   // In a rollback, only a guest that has left its earlier settings restarts.
   if (target.earlier?.generation === intent.generation) return undefined;
   const hasTried = intent.operations.some(
@@ -102,7 +101,7 @@ export function findRuns(
   for (const target of plan.targets.filter(({ kind, earlier }) => kind === jobKind.name && earlier === undefined)) {
     const isNew = (job: ObjectOf<Job>): boolean =>
       assignedOf(job).isChanged && authorship.includes(job.metadata.updated);
-    if (named.has(pathOf(target))) consider(target, isNew);
+    consider(target, (job) => owesRun(job) || (named.has(pathOf(target)) && isNew(job)));
   }
   for (const path of waiting) {
     for (const { on, condition } of plan.dependencies.get(path) ?? []) {
@@ -112,6 +111,12 @@ export function findRuns(
     }
   }
   return [...runs.values()];
+}
+
+/** A service of Compose that has completed runs its new version. Any other job that runs once does so only when it is created. */
+export function owesRun(job: ObjectOf<Job>): boolean {
+  const isService = settingsOf(job).vm?.labels[SERVICE_LABEL] !== undefined;
+  return isService && runsAtCreation(job.spec) && assignedOf(job).isChanged;
 }
 
 /** The run of a replaced apply counts if it had the same settings, and has not failed. */

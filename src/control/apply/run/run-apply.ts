@@ -1,8 +1,8 @@
 /**
  * Carries out one stored apply, from whichever state it has. `phases.ts` lists the phases and their undos.
  *
- *   converge ─► prune ─► SUCCEEDED ─► probation
- *      └─ an object fails ─► GOING_BACK ◄──┘ a crash loop
+ *   converge ─► prune ─► check ports ─► SUCCEEDED ─► probation
+ *      └─ an object fails ─► GOING_BACK ◄────────────────┘ a crash loop
  *                               └─► the undos, in reverse order ─► WENT_BACK
  */
 import { create } from "@bufbuild/protobuf";

@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/network.proto.
  */
 export const file_blixard_node_v1_network: GenFile = /*@__PURE__*/
-  fileDesc("Ch1ibGl4YXJkL25vZGUvdjEvbmV0d29yay5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIvEDCg1OZXR3b3JrTWVtYmVyEg0KBXZtX2lkGAEgASgJEhIKCm5ldHdvcmtfaWQYAiABKAkSDAoEbmFtZRgDIAEoCRIPCgdhbGlhc2VzGB4gAygJEjoKBmxhYmVscxgEIAMoCzIqLmJsaXhhcmQubm9kZS52MS5OZXR3b3JrTWVtYmVyLkxhYmVsc0VudHJ5Eg8KB2FkZHJlc3MYBSABKAkSDwoHbm9kZV9pZBgGIAEoCRINCgVlcG9jaBgHIAEoBBIUCgxuZXh0X25vZGVfaWQYCCABKAkSEAoIaXNfcmVhZHkYCSABKAgSGwoTcGFzc2luZ19zZXJ2aWNlX2lkcxgKIAMoCRIbChNmYWlsaW5nX3NlcnZpY2VfaWRzGAsgAygJEhEKCWhhc19tb3ZlZBgMIAEoCBIQCghzdGF5c191cBgNIAEoCBIiCgVvd25lchgOIAEoCzITLmJsaXhhcmQudjEuVm1Pd25lchIYChBidXN5X3NlcnZpY2VfaWRzGA8gAygJEhEKCWhhc19lbmRlZBgQIAEoCBIXCg9oYXNfZmFpbGVkX292ZXIYESABKAgSEQoJaXNfZm9ybWVyGBIgASgIGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEi1QEKC1B1YmxpY2F0aW9uEg0KBXZtX2lkGAEgASgJEg8KB3ZtX25hbWUYAiABKAkSDwoHcHJvamVjdBgDIAEoCRISCgpuZXR3b3JrX2lkGAQgASgJEg8KB25vZGVfaWQYBSABKAkSFAoMbm9kZV9hZGRyZXNzGAYgASgJEigKBXBvcnRzGAcgAygLMhkuYmxpeGFyZC52MS5QdWJsaXNoZWRQb3J0EjAKC293bl9uZXR3b3JrGAggASgLMhsuYmxpeGFyZC5ub2RlLnYxLk93bk5ldHdvcmsiXAoKT3duTmV0d29yaxIRCgl0dW5uZWxfaWQYASABKA0SDgoGZWdyZXNzGAIgASgIEhUKDWVncmVzc19yYW5nZXMYAyADKAkSFAoMaXNfZW5jcnlwdGVkGAQgASgIItwBCgtOZXR3b3JrUGVlchIPCgdub2RlX2lkGAEgASgJEg8KB2FkZHJlc3MYAiABKAkSDAoEcG9ydBgDIAEoDRIdChV3aXJlX2d1YXJkX3B1YmxpY19rZXkYBCABKAkSFwoPd2lyZV9ndWFyZF9wb3J0GAUgASgNEhIKCmlzX2hlYWx0aHkYBiABKAgSFgoOaG9zdF9hZGRyZXNzZXMYByADKAkSEwoLYXBpX2FkZHJlc3MYCCABKAkSFgoJbXR1X2J5dGVzGAkgASgNSACIAQFCDAoKX210dV9ieXRlcyJxCg1Ob2RlQWRkcmVzc2VzEhEKCWFkZHJlc3NlcxgBIAMoCRIUCgx0dW5uZWxfcG9ydHMYAiADKA0SNwoPcm91dGVfbGlzdGVuZXJzGAMgAygLMh4uYmxpeGFyZC5ub2RlLnYxLlJvdXRlTGlzdGVuZXIiPgoNUm91dGVMaXN0ZW5lchIOCgZzY2hlbWUYASABKAkSDwoHYWRkcmVzcxgCIAEoCRIMCgRwb3J0GAMgASgNIigKElJlYWROZXR3b3JrUmVxdWVzdBISCgpuZXR3b3JrX2lkGAEgASgJIscBChNSZWFkTmV0d29ya1Jlc3BvbnNlEg8KB3ByZXNlbnQYASABKAgSEAoIcHJvYmxlbXMYAiADKAkSKAoFZmxvd3MYAyADKAsyGS5ibGl4YXJkLm5vZGUudjEuU2VlbkZsb3cSFAoMaXNfdHJ1bmNhdGVkGAQgASgIEjEKBXBhdGhzGAUgAygLMiIuYmxpeGFyZC5ub2RlLnYxLlByb2JlUGF0aFJlc3BvbnNlEhoKEmZsb2F0aW5nX2FkZHJlc3NlcxgGIAMoCSKLAQoIU2VlbkZsb3cSFgoOc291cmNlX2FkZHJlc3MYASABKAkSFgoOdGFyZ2V0X2FkZHJlc3MYAiABKAkSEAoIcHJvdG9jb2wYAyABKAkSDAoEcG9ydBgEIAEoDRIPCgd2ZXJkaWN0GAUgASgJEg8KB3BhY2tldHMYBiABKAESDQoFYnl0ZXMYByABKAEiNwoQUHJvYmVQYXRoUmVxdWVzdBISCgpuZXR3b3JrX2lkGAEgASgJEg8KB25vZGVfaWQYAiABKAkiRAoRUHJvYmVQYXRoUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoCRINCgVzdGF0ZRgCIAEoCRIPCgdtZXNzYWdlGAMgASgJIjsKFlByb2JlQ2hhbGxlbmdlc1JlcXVlc3QSDQoFaG9zdHMYASADKAkSEgoKdGh1bWJwcmludBgCIAEoCSI7ChdQcm9iZUNoYWxsZW5nZXNSZXNwb25zZRIUCgdwcm9ibGVtGAEgASgJSACIAQFCCgoIX3Byb2JsZW0iGgoYTGlzdEFkZHJlc3NEcmFpbnNSZXF1ZXN0IkoKGUxpc3RBZGRyZXNzRHJhaW5zUmVzcG9uc2USLQoGZHJhaW5zGAEgAygLMh0uYmxpeGFyZC5ub2RlLnYxLkFkZHJlc3NEcmFpbiJMCgxBZGRyZXNzRHJhaW4SDwoHYWRkcmVzcxgBIAEoCRIRCgloYXNfbW92ZWQYAiABKAgSGAoQY29ubmVjdGlvbl9jb3VudBgDIAEoDSImChVSZWFkTWVtYmVyVXNlc1JlcXVlc3QSDQoFdm1faWQYASABKAkiQAoWUmVhZE1lbWJlclVzZXNSZXNwb25zZRIRCglpc19tZW1iZXIYASABKAgSEwoLaW5fcHJvZ3Jlc3MYAiABKA0iKQoXUmVhZE1lbWJlckhlYWx0aFJlcXVlc3QSDgoGdm1faWRzGAEgAygJIkoKGFJlYWRNZW1iZXJIZWFsdGhSZXNwb25zZRIuCgdtZW1iZXJzGAEgAygLMh0uYmxpeGFyZC5ub2RlLnYxLk1lbWJlckhlYWx0aCKWAQoMTWVtYmVySGVhbHRoEg0KBXZtX2lkGAEgASgJEhAKCGlzX3JlYWR5GAIgASgIEhsKE3Bhc3Npbmdfc2VydmljZV9pZHMYAyADKAkSGwoTZmFpbGluZ19zZXJ2aWNlX2lkcxgEIAMoCRIYChBidXN5X3NlcnZpY2VfaWRzGAUgAygJEhEKCWhhc19lbmRlZBgGIAEoCCIvChBQcm9iZVBvcnRSZXF1ZXN0Eg0KBXZtX2lkGAEgASgJEgwKBHBvcnQYAiABKA0iVgoRUHJvYmVQb3J0UmVzcG9uc2USDQoFc3RhdGUYASABKAkSMgoJbGlzdGVuZXJzGAIgASgLMh8uYmxpeGFyZC5ub2RlLnYxLkd1ZXN0TGlzdGVuZXJzIj8KDkd1ZXN0TGlzdGVuZXJzEi0KBWl0ZW1zGAEgAygLMh4uYmxpeGFyZC5ub2RlLnYxLkd1ZXN0TGlzdGVuZXIiLwoNR3Vlc3RMaXN0ZW5lchIMCgRwb3J0GAEgASgNEhAKCGlzX2xvY2FsGAIgASgIMvIFChJOb2RlTmV0d29ya1NlcnZpY2USYAoLUmVhZE5ldHdvcmsSIy5ibGl4YXJkLm5vZGUudjEuUmVhZE5ldHdvcmtSZXF1ZXN0GiQuYmxpeGFyZC5ub2RlLnYxLlJlYWROZXR3b3JrUmVzcG9uc2UiBvrKGAIIBhJaCglQcm9iZVBhdGgSIS5ibGl4YXJkLm5vZGUudjEuUHJvYmVQYXRoUmVxdWVzdBoiLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBhdGhSZXNwb25zZSIG+soYAggGEmwKD1Byb2JlQ2hhbGxlbmdlcxInLmJsaXhhcmQubm9kZS52MS5Qcm9iZUNoYWxsZW5nZXNSZXF1ZXN0GiguYmxpeGFyZC5ub2RlLnYxLlByb2JlQ2hhbGxlbmdlc1Jlc3BvbnNlIgb6yhgCCAYSWgoJUHJvYmVQb3J0EiEuYmxpeGFyZC5ub2RlLnYxLlByb2JlUG9ydFJlcXVlc3QaIi5ibGl4YXJkLm5vZGUudjEuUHJvYmVQb3J0UmVzcG9uc2UiBvrKGAIIBhJ0ChFMaXN0QWRkcmVzc0RyYWlucxIpLmJsaXhhcmQubm9kZS52MS5MaXN0QWRkcmVzc0RyYWluc1JlcXVlc3QaKi5ibGl4YXJkLm5vZGUudjEuTGlzdEFkZHJlc3NEcmFpbnNSZXNwb25zZSII+soYBAgGGAESawoOUmVhZE1lbWJlclVzZXMSJi5ibGl4YXJkLm5vZGUudjEuUmVhZE1lbWJlclVzZXNSZXF1ZXN0GicuYmxpeGFyZC5ub2RlLnYxLlJlYWRNZW1iZXJVc2VzUmVzcG9uc2UiCPrKGAQIBRgBEnEKEFJlYWRNZW1iZXJIZWFsdGgSKC5ibGl4YXJkLm5vZGUudjEuUmVhZE1lbWJlckhlYWx0aFJlcXVlc3QaKS5ibGl4YXJkLm5vZGUudjEuUmVhZE1lbWJlckhlYWx0aFJlc3BvbnNlIgj6yhgECAUYAWIGcHJvdG8z", [file_blixard_v1_method_rules, file_blixard_v1_vm]);
+  fileDesc("Ch1ibGl4YXJkL25vZGUvdjEvbmV0d29yay5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIvEDCg1OZXR3b3JrTWVtYmVyEg0KBXZtX2lkGAEgASgJEhIKCm5ldHdvcmtfaWQYAiABKAkSDAoEbmFtZRgDIAEoCRIPCgdhbGlhc2VzGB4gAygJEjoKBmxhYmVscxgEIAMoCzIqLmJsaXhhcmQubm9kZS52MS5OZXR3b3JrTWVtYmVyLkxhYmVsc0VudHJ5Eg8KB2FkZHJlc3MYBSABKAkSDwoHbm9kZV9pZBgGIAEoCRINCgVlcG9jaBgHIAEoBBIUCgxuZXh0X25vZGVfaWQYCCABKAkSEAoIaXNfcmVhZHkYCSABKAgSGwoTcGFzc2luZ19zZXJ2aWNlX2lkcxgKIAMoCRIbChNmYWlsaW5nX3NlcnZpY2VfaWRzGAsgAygJEhEKCWhhc19tb3ZlZBgMIAEoCBIQCghzdGF5c191cBgNIAEoCBIiCgVvd25lchgOIAEoCzITLmJsaXhhcmQudjEuVm1Pd25lchIYChBidXN5X3NlcnZpY2VfaWRzGA8gAygJEhEKCWhhc19lbmRlZBgQIAEoCBIXCg9oYXNfZmFpbGVkX292ZXIYESABKAgSEQoJaXNfZm9ybWVyGBIgASgIGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEi1QEKC1B1YmxpY2F0aW9uEg0KBXZtX2lkGAEgASgJEg8KB3ZtX25hbWUYAiABKAkSDwoHcHJvamVjdBgDIAEoCRISCgpuZXR3b3JrX2lkGAQgASgJEg8KB25vZGVfaWQYBSABKAkSFAoMbm9kZV9hZGRyZXNzGAYgASgJEigKBXBvcnRzGAcgAygLMhkuYmxpeGFyZC52MS5QdWJsaXNoZWRQb3J0EjAKC293bl9uZXR3b3JrGAggASgLMhsuYmxpeGFyZC5ub2RlLnYxLk93bk5ldHdvcmsiXAoKT3duTmV0d29yaxIRCgl0dW5uZWxfaWQYASABKA0SDgoGZWdyZXNzGAIgASgIEhUKDWVncmVzc19yYW5nZXMYAyADKAkSFAoMaXNfZW5jcnlwdGVkGAQgASgIItwBCgtOZXR3b3JrUGVlchIPCgdub2RlX2lkGAEgASgJEg8KB2FkZHJlc3MYAiABKAkSDAoEcG9ydBgDIAEoDRIdChV3aXJlX2d1YXJkX3B1YmxpY19rZXkYBCABKAkSFwoPd2lyZV9ndWFyZF9wb3J0GAUgASgNEhIKCmlzX2hlYWx0aHkYBiABKAgSFgoOaG9zdF9hZGRyZXNzZXMYByADKAkSEwoLYXBpX2FkZHJlc3MYCCABKAkSFgoJbXR1X2J5dGVzGAkgASgNSACIAQFCDAoKX210dV9ieXRlcyJxCg1Ob2RlQWRkcmVzc2VzEhEKCWFkZHJlc3NlcxgBIAMoCRIUCgx0dW5uZWxfcG9ydHMYAiADKA0SNwoPcm91dGVfbGlzdGVuZXJzGAMgAygLMh4uYmxpeGFyZC5ub2RlLnYxLlJvdXRlTGlzdGVuZXIiPgoNUm91dGVMaXN0ZW5lchIOCgZzY2hlbWUYASABKAkSDwoHYWRkcmVzcxgCIAEoCRIMCgRwb3J0GAMgASgNIigKElJlYWROZXR3b3JrUmVxdWVzdBISCgpuZXR3b3JrX2lkGAEgASgJIscBChNSZWFkTmV0d29ya1Jlc3BvbnNlEg8KB3ByZXNlbnQYASABKAgSEAoIcHJvYmxlbXMYAiADKAkSKAoFZmxvd3MYAyADKAsyGS5ibGl4YXJkLm5vZGUudjEuU2VlbkZsb3cSFAoMaXNfdHJ1bmNhdGVkGAQgASgIEjEKBXBhdGhzGAUgAygLMiIuYmxpeGFyZC5ub2RlLnYxLlByb2JlUGF0aFJlc3BvbnNlEhoKEmZsb2F0aW5nX2FkZHJlc3NlcxgGIAMoCSKLAQoIU2VlbkZsb3cSFgoOc291cmNlX2FkZHJlc3MYASABKAkSFgoOdGFyZ2V0X2FkZHJlc3MYAiABKAkSEAoIcHJvdG9jb2wYAyABKAkSDAoEcG9ydBgEIAEoDRIPCgd2ZXJkaWN0GAUgASgJEg8KB3BhY2tldHMYBiABKAESDQoFYnl0ZXMYByABKAEiNwoQUHJvYmVQYXRoUmVxdWVzdBISCgpuZXR3b3JrX2lkGAEgASgJEg8KB25vZGVfaWQYAiABKAkiRAoRUHJvYmVQYXRoUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoCRINCgVzdGF0ZRgCIAEoCRIPCgdtZXNzYWdlGAMgASgJIjsKFlByb2JlQ2hhbGxlbmdlc1JlcXVlc3QSDQoFaG9zdHMYASADKAkSEgoKdGh1bWJwcmludBgCIAEoCSI7ChdQcm9iZUNoYWxsZW5nZXNSZXNwb25zZRIUCgdwcm9ibGVtGAEgASgJSACIAQFCCgoIX3Byb2JsZW0iGgoYTGlzdEFkZHJlc3NEcmFpbnNSZXF1ZXN0IkoKGUxpc3RBZGRyZXNzRHJhaW5zUmVzcG9uc2USLQoGZHJhaW5zGAEgAygLMh0uYmxpeGFyZC5ub2RlLnYxLkFkZHJlc3NEcmFpbiJMCgxBZGRyZXNzRHJhaW4SDwoHYWRkcmVzcxgBIAEoCRIRCgloYXNfbW92ZWQYAiABKAgSGAoQY29ubmVjdGlvbl9jb3VudBgDIAEoDSImChVSZWFkTWVtYmVyVXNlc1JlcXVlc3QSDQoFdm1faWQYASABKAkiQAoWUmVhZE1lbWJlclVzZXNSZXNwb25zZRIRCglpc19tZW1iZXIYASABKAgSEwoLaW5fcHJvZ3Jlc3MYAiABKA0iKQoXUmVhZE1lbWJlckhlYWx0aFJlcXVlc3QSDgoGdm1faWRzGAEgAygJIkoKGFJlYWRNZW1iZXJIZWFsdGhSZXNwb25zZRIuCgdtZW1iZXJzGAEgAygLMh0uYmxpeGFyZC5ub2RlLnYxLk1lbWJlckhlYWx0aCKWAQoMTWVtYmVySGVhbHRoEg0KBXZtX2lkGAEgASgJEhAKCGlzX3JlYWR5GAIgASgIEhsKE3Bhc3Npbmdfc2VydmljZV9pZHMYAyADKAkSGwoTZmFpbGluZ19zZXJ2aWNlX2lkcxgEIAMoCRIYChBidXN5X3NlcnZpY2VfaWRzGAUgAygJEhEKCWhhc19lbmRlZBgGIAEoCCJIChRSZWFkTGlzdGVuZXJzUmVxdWVzdBIwCglsaXN0ZW5lcnMYASADKAsyHS5ibGl4YXJkLm5vZGUudjEuSG9zdExpc3RlbmVyIkkKDEhvc3RMaXN0ZW5lchIQCghwcm90b2NvbBgBIAEoCRIUCgxob3N0X2FkZHJlc3MYAiABKAkSEQoJaG9zdF9wb3J0GAMgASgNIkcKFVJlYWRMaXN0ZW5lcnNSZXNwb25zZRIuCgZzdGF0ZXMYASADKAsyHi5ibGl4YXJkLm5vZGUudjEuTGlzdGVuZXJTdGF0ZSIsCg1MaXN0ZW5lclN0YXRlEgwKBGtpbmQYASABKAkSDQoFY2F1c2UYAiABKAkiLwoQUHJvYmVQb3J0UmVxdWVzdBINCgV2bV9pZBgBIAEoCRIMCgRwb3J0GAIgASgNIlYKEVByb2JlUG9ydFJlc3BvbnNlEg0KBXN0YXRlGAEgASgJEjIKCWxpc3RlbmVycxgCIAEoCzIfLmJsaXhhcmQubm9kZS52MS5HdWVzdExpc3RlbmVycyI/Cg5HdWVzdExpc3RlbmVycxItCgVpdGVtcxgBIAMoCzIeLmJsaXhhcmQubm9kZS52MS5HdWVzdExpc3RlbmVyIi8KDUd1ZXN0TGlzdGVuZXISDAoEcG9ydBgBIAEoDRIQCghpc19sb2NhbBgCIAEoCDLcBgoSTm9kZU5ldHdvcmtTZXJ2aWNlEmAKC1JlYWROZXR3b3JrEiMuYmxpeGFyZC5ub2RlLnYxLlJlYWROZXR3b3JrUmVxdWVzdBokLmJsaXhhcmQubm9kZS52MS5SZWFkTmV0d29ya1Jlc3BvbnNlIgb6yhgCCAYSWgoJUHJvYmVQYXRoEiEuYmxpeGFyZC5ub2RlLnYxLlByb2JlUGF0aFJlcXVlc3QaIi5ibGl4YXJkLm5vZGUudjEuUHJvYmVQYXRoUmVzcG9uc2UiBvrKGAIIBhJsCg9Qcm9iZUNoYWxsZW5nZXMSJy5ibGl4YXJkLm5vZGUudjEuUHJvYmVDaGFsbGVuZ2VzUmVxdWVzdBooLmJsaXhhcmQubm9kZS52MS5Qcm9iZUNoYWxsZW5nZXNSZXNwb25zZSIG+soYAggGEloKCVByb2JlUG9ydBIhLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBvcnRSZXF1ZXN0GiIuYmxpeGFyZC5ub2RlLnYxLlByb2JlUG9ydFJlc3BvbnNlIgb6yhgCCAYSaAoNUmVhZExpc3RlbmVycxIlLmJsaXhhcmQubm9kZS52MS5SZWFkTGlzdGVuZXJzUmVxdWVzdBomLmJsaXhhcmQubm9kZS52MS5SZWFkTGlzdGVuZXJzUmVzcG9uc2UiCPrKGAQIBhgBEnQKEUxpc3RBZGRyZXNzRHJhaW5zEikuYmxpeGFyZC5ub2RlLnYxLkxpc3RBZGRyZXNzRHJhaW5zUmVxdWVzdBoqLmJsaXhhcmQubm9kZS52MS5MaXN0QWRkcmVzc0RyYWluc1Jlc3BvbnNlIgj6yhgECAYYARJrCg5SZWFkTWVtYmVyVXNlcxImLmJsaXhhcmQubm9kZS52MS5SZWFkTWVtYmVyVXNlc1JlcXVlc3QaJy5ibGl4YXJkLm5vZGUudjEuUmVhZE1lbWJlclVzZXNSZXNwb25zZSII+soYBAgFGAEScQoQUmVhZE1lbWJlckhlYWx0aBIoLmJsaXhhcmQubm9kZS52MS5SZWFkTWVtYmVySGVhbHRoUmVxdWVzdBopLmJsaXhhcmQubm9kZS52MS5SZWFkTWVtYmVySGVhbHRoUmVzcG9uc2UiCPrKGAQIBRgBYgZwcm90bzM", [file_blixard_v1_method_rules, file_blixard_v1_vm]);
 
 /**
  * A VM in a network. Nodes get it with the network.
@@ -740,6 +740,91 @@ export const MemberHealthSchema: GenMessage<MemberHealth> = /*@__PURE__*/
   messageDesc(file_blixard_node_v1_network, 20);
 
 /**
+ * @generated from message blixard.node.v1.ReadListenersRequest
+ */
+export type ReadListenersRequest = Message<"blixard.node.v1.ReadListenersRequest"> & {
+  /**
+   * @generated from field: repeated blixard.node.v1.HostListener listeners = 1;
+   */
+  listeners: HostListener[];
+};
+
+/**
+ * Describes the message blixard.node.v1.ReadListenersRequest.
+ * Use `create(ReadListenersRequestSchema)` to create a new message.
+ */
+export const ReadListenersRequestSchema: GenMessage<ReadListenersRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_network, 21);
+
+/**
+ * @generated from message blixard.node.v1.HostListener
+ */
+export type HostListener = Message<"blixard.node.v1.HostListener"> & {
+  /**
+   * @generated from field: string protocol = 1;
+   */
+  protocol: string;
+
+  /**
+   * @generated from field: string host_address = 2;
+   */
+  hostAddress: string;
+
+  /**
+   * @generated from field: uint32 host_port = 3;
+   */
+  hostPort: number;
+};
+
+/**
+ * Describes the message blixard.node.v1.HostListener.
+ * Use `create(HostListenerSchema)` to create a new message.
+ */
+export const HostListenerSchema: GenMessage<HostListener> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_network, 22);
+
+/**
+ * @generated from message blixard.node.v1.ReadListenersResponse
+ */
+export type ReadListenersResponse = Message<"blixard.node.v1.ReadListenersResponse"> & {
+  /**
+   * They have the order of the request.
+   *
+   * @generated from field: repeated blixard.node.v1.ListenerState states = 1;
+   */
+  states: ListenerState[];
+};
+
+/**
+ * Describes the message blixard.node.v1.ReadListenersResponse.
+ * Use `create(ReadListenersResponseSchema)` to create a new message.
+ */
+export const ReadListenersResponseSchema: GenMessage<ReadListenersResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_network, 23);
+
+/**
+ * @generated from message blixard.node.v1.ListenerState
+ */
+export type ListenerState = Message<"blixard.node.v1.ListenerState"> & {
+  /**
+   * @generated from field: string kind = 1;
+   */
+  kind: string;
+
+  /**
+   * @generated from field: string cause = 2;
+   */
+  cause: string;
+};
+
+/**
+ * Describes the message blixard.node.v1.ListenerState.
+ * Use `create(ListenerStateSchema)` to create a new message.
+ */
+export const ListenerStateSchema: GenMessage<ListenerState> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_network, 24);
+
+/**
  * @generated from message blixard.node.v1.ProbePortRequest
  */
 export type ProbePortRequest = Message<"blixard.node.v1.ProbePortRequest"> & {
@@ -759,7 +844,7 @@ export type ProbePortRequest = Message<"blixard.node.v1.ProbePortRequest"> & {
  * Use `create(ProbePortRequestSchema)` to create a new message.
  */
 export const ProbePortRequestSchema: GenMessage<ProbePortRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 21);
+  messageDesc(file_blixard_node_v1_network, 25);
 
 /**
  * @generated from message blixard.node.v1.ProbePortResponse
@@ -783,7 +868,7 @@ export type ProbePortResponse = Message<"blixard.node.v1.ProbePortResponse"> & {
  * Use `create(ProbePortResponseSchema)` to create a new message.
  */
 export const ProbePortResponseSchema: GenMessage<ProbePortResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 22);
+  messageDesc(file_blixard_node_v1_network, 26);
 
 /**
  * @generated from message blixard.node.v1.GuestListeners
@@ -800,7 +885,7 @@ export type GuestListeners = Message<"blixard.node.v1.GuestListeners"> & {
  * Use `create(GuestListenersSchema)` to create a new message.
  */
 export const GuestListenersSchema: GenMessage<GuestListeners> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 23);
+  messageDesc(file_blixard_node_v1_network, 27);
 
 /**
  * @generated from message blixard.node.v1.GuestListener
@@ -824,7 +909,7 @@ export type GuestListener = Message<"blixard.node.v1.GuestListener"> & {
  * Use `create(GuestListenerSchema)` to create a new message.
  */
 export const GuestListenerSchema: GenMessage<GuestListener> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 24);
+  messageDesc(file_blixard_node_v1_network, 28);
 
 /**
  * The private networks of the node that is called. src/network/network-plane.ts describes the values.
@@ -863,6 +948,16 @@ export const NodeNetworkService: GenService<{
     methodKind: "unary";
     input: typeof ProbePortRequestSchema;
     output: typeof ProbePortResponseSchema;
+  },
+  /**
+   * Says whether the node accepts clients at these ports. The leader repeats this during an apply.
+   *
+   * @generated from rpc blixard.node.v1.NodeNetworkService.ReadListeners
+   */
+  readListeners: {
+    methodKind: "unary";
+    input: typeof ReadListenersRequestSchema;
+    output: typeof ReadListenersResponseSchema;
   },
   /**
    * Lists the floating addresses at which the node still serves clients. Servers repeat this during a drain.
