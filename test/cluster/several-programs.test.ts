@@ -99,26 +99,22 @@ test("a web server and its worker go on with their uploads after a move, a failo
     await run("backup policy pause often");
     await waitFor("the end of its jobs", async () => (await api.listBackupJobs({})).jobs.every(hasEnded));
 
-    // The data rots, and the next run repairs it, although it has not changed. The lists of chunks are the smallest objects.
-    const sizes = await Array.fromAsync(await filesIn(join(folder, "chunks")), async (path) => ({
-      path,
-      size: (await stat(path)).size,
-    }));
+    // The data rots, and the next run repairs what has not changed. The lists of chunks are the smallest objects.
+    const paths = await filesIn(join(folder, "chunks"));
+    const sizes = await Array.fromAsync(paths, async (path) => ({ path, size: (await stat(path)).size }));
     const smallest = Math.min(...sizes.map(({ size }) => size));
     for (const { path, size } of sizes) if (size > smallest) await writeFile(path, "rot", { flag: "r+" });
+    const newestOf = (name: string) => api.getBackup({ backup: { name } });
     const [attached, detached] = await Array.fromAsync(["uploads", "uploads-2"], async (name) => {
       assert.match((await caller.node.cli(["backup", "verify", name, "--wait"])).stderr, /the backup is damaged/);
-      return (await api.getBackup({ backup: { name } })).id;
+      return (await newestOf(name)).id;
     });
     await run("backup policy resume often");
-    await waitFor(
-      "their repair",
-      async () =>
-        (await listed()).filter(({ id, dataCheck }) => [attached, detached].includes(id) && dataCheck?.failure === "")
-          .length === 2,
-    );
+    // Each freeze changes the superblock of a mounted volume, so only the detached one heals its earlier backup.
+    await waitFor("the repair", async () => (await newestOf(detached ?? "")).dataCheck?.failure === "");
+    await waitFor("a new backup", async () => (await listed()).findLast(({ vm }) => vm === "uploads")?.id !== attached);
     await run("backup policy pause often");
-    await run(`backup restore ${attached} --as attached --wait`);
+    await run("backup restore uploads --as attached --wait");
     await run(`backup restore ${detached} --as detached --wait`);
     await run("vm create reader --image web --memory 128MiB --volume attached:/uploads --volume detached:/d --wait");
     const reader = new ContainerVm(caller.node, "reader");

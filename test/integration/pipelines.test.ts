@@ -21,7 +21,9 @@ after(() => node[Symbol.asyncDispose]());
 const admin = <T>(line: string): Promise<T> => node.json<T>(line.split(" "));
 let hasImage: Promise<unknown> | undefined;
 const provideImage = (): Promise<unknown> =>
-  (hasImage ??= importShellImage(node, "app", { version: "1", script: "true" }).then(() => admin("image share app")));
+  (hasImage ??= importShellImage(node, "app", { version: "1", script: "true", isStateless: true }).then(() =>
+    admin("image share app"),
+  ));
 
 /** Returns its blocks of commands, and a function that runs one in a checkout with the page's file. */
 async function openPage(page: string) {

@@ -68,14 +68,14 @@ export class ContainerVm {
 export async function importShellImage(
   node: Node & Pick<TestNode, "directory">,
   name: string,
-  { version, script }: { readonly version: string; readonly script: string },
+  { version, script, isStateless }: { readonly version: string; readonly script: string; readonly isStateless?: true },
 ): Promise<void> {
   const shell = await readFile(findTool("busybox", imageTools.tools));
   const layer = tarOf([
     { name: "bin/sh", content: shell, mode: 0o755 },
     { name: "version", content: `${version}\n` },
   ]);
-  const config = { Cmd: ["/bin/sh", "-c", script], Volumes: { "/state": {} } };
+  const config = { Cmd: ["/bin/sh", "-c", script], ...(!isStateless && { Volumes: { "/state": {} } }) };
   const archive = join(node.directory, `${name}.tar`);
   await writeFile(archive, archiveOfLayers([layer], { fields: { config } }));
   await node.json(["image", "import", name, archive]);

@@ -73,5 +73,8 @@ function mayDamageHaveChanged({ backups }: KindView, targetId: string, sinceMs: 
   if (damaged.length === 0) return false;
   if (damaged.some(({ dataCheck }) => isNews(timeFromMessage(dataCheck?.time)))) return true;
   const jobs = [...backups.jobs.values().filter((job) => job.kind === "backup" && job.targetId === targetId)];
-  return jobs.every(hasEnded) && jobs.some(({ failure, endTime }) => !failure && isNews(timeFromMessage(endTime)));
+  const made = jobs.filter(({ failure, endTime }) => !failure && isNews(timeFromMessage(endTime)));
+  // Other VMs seldom have the data, so their backups wait for a quiet moment, which a busy target may never have.
+  const affectedIds = new Set(damaged.map(({ vmId }) => vmId));
+  return made.some(({ vmId }) => affectedIds.has(vmId)) || (made.length > 0 && jobs.every(hasEnded));
 }

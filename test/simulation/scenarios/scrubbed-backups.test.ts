@@ -121,3 +121,19 @@ scenario("damage that a user finds in one backup is looked for in the others", O
   await skip(0);
   assert.deepEqual([await checks(), targets.scrubbedShares], [["data", "data", ""], []]);
 });
+
+scenario("a repair is noticed although the target is never idle", ONE, async (scene) => {
+  const { api, make, begin, halfDone, result, targets, checks } = await withBackedUpVm(scene, { schedule: "@yearly" });
+  await scene.createVm("large", WITH_DISK);
+  const { id } = await make("db");
+  targets.rot.push({ backupIds: new Set([id]), share: 0, stillIn: "db" });
+  assert.equal(await result(await api.verifyBackup({ backup: { name: id } })), "BACKUP_DAMAGED");
+  await scene.pass();
+  const { durationOf } = targets;
+  targets.durationOf = (work) => (work === "transfer" ? DAY_MS : 10);
+  await halfDone(await begin("large"));
+  targets.durationOf = durationOf;
+  await make("db");
+  await scene.pass();
+  assert.deepEqual(await checks(), ["data", ""]);
+});
