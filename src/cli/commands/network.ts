@@ -60,12 +60,14 @@ export const networkAllow = defineCommand({
 });
 
 export const networkRevoke = defineCommand({
-  summary: "Takes such a permission back.",
+  summary: "Removes a rule that allows connections between VMs.",
   description:
     "Deletes the rule that `network allow` has created with the same options, and ends the connections that no other rule allows. A VM that no rule names as its target any more accepts everything again.",
   arguments: { network: networkArgument },
   options: { ...ruleOptions, ...nodeOptions },
-  examples: { "Take a permission back": "blixard network revoke shop --from app=web --to app=db --port 5432" },
+  examples: {
+    "Remove the rule for the database": "blixard network revoke shop --from app=web --to app=db --port 5432",
+  },
   async run(context, { network }, options) {
     const { node, printer } = context;
     const spec = specOf(network, options);
@@ -143,7 +145,7 @@ export const networkFlows = defineCommand({
 });
 
 export const networkCheck = defineCommand({
-  summary: "Shows what does not work on its nodes.",
+  summary: "Shows what does not work in a network, on each node.",
   description:
     "Asks every node that needs the network what does not work there, such as a blocked port between nodes, a small MTU, or a published port that is taken. The exit code is 1 if there is a problem.",
   arguments: { network: networkArgument },

@@ -44,7 +44,7 @@ export const apply = defineCommand({
   options: {
     ...waitOptions,
     restart: flag(
-      "Restart VMs with pending changes, also those that have completed, one at a time, and wait. Compose files always do. A VM that must give something up may stop first.",
+      "Restart VMs with pending changes, also completed ones, one at a time, and wait. Compose files always do. A VM stops first if another object needs its port, address or room.",
     ),
     replaceRootDisk: flag("Accept that the content of persistent root disks is lost, where VMs need new ones."),
     ...consentOptions,

@@ -44,7 +44,7 @@ export const groupCreate = objectCommands.create(groupKind, {
 
 export const groupUpdate = objectCommands.update(groupKind, {
   description:
-    "Labels, limits and rules for the placement change at once. Any other setting of the members starts a release, which goes back by itself if the new version is worse. With --wait, the command then fails with the reason. Variables, secrets, disks and volumes are added to those of the group.",
+    "Labels, limits and rules for the placement change at once. Any other setting of the members starts a release, which is rolled back if the new version is worse. With --wait, the command then fails with the reason. Variables, secrets, disks and volumes are added to those of the group.",
   examples: {
     "Release a new image": "blixard group update web --image web-2 --wait",
     "Let the load decide the count": "blixard group update web --min 2 --max 10 --cpu-target 70",
@@ -79,7 +79,7 @@ export const groupScale = defineCommand({
 });
 
 export const groupUndo = defineCommand({
-  summary: "Ends the release in progress, or returns to an earlier version.",
+  summary: "Rolls back the release in progress, or rolls back to an earlier version.",
   description:
     "The earlier version gets a new number, and is released without its job and without a canary. Labels, limits and the values of secrets stay. The group's settings stay, too: correct them, or the next apply or update releases them again.",
   arguments: groupArguments,
@@ -99,7 +99,7 @@ export const groupUndo = defineCommand({
 export const groupPromote = defineCommand({
   summary: "Accepts the canary now, so that the release goes on.",
   description:
-    "It ends only the comparison. The release still fails if its job fails, or if a new member does not serve.",
+    "The command only ends the comparison of the canary with the old members. The release still fails if its job fails, or if a new member does not serve.",
   arguments: groupArguments,
   options: groupOptions,
   examples: { "Do not wait for the comparison": "blixard group promote web --wait" },

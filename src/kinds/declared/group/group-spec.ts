@@ -24,7 +24,7 @@ export const groupFields = {
   template: templateField,
   count: integerField({
     title: "Count",
-    summary: "Number of members. A group that scales itself only begins with it",
+    summary: "Number of members (replicas). With autoscaling, this is only the number at the start",
     otherwise: "1, or the count that was set by hand",
     minimum: 0,
     maximum: MAXIMUM_COUNT,
@@ -38,7 +38,7 @@ export const groupFields = {
   }),
   min: integerField({
     title: "Minimum",
-    summary: "Smallest count of a group that scales itself, at least 1",
+    summary: "Smallest number of members for autoscaling, at least 1",
     otherwise: "",
     minimum: 1,
     maximum: MAXIMUM_COUNT,
@@ -46,7 +46,7 @@ export const groupFields = {
   }),
   max: integerField({
     title: "Maximum",
-    summary: "Largest count. With it and a target, the group scales itself",
+    summary: "Largest number of members. Together with a target for CPU or requests, it turns autoscaling on",
     otherwise: "",
     minimum: 1,
     maximum: MAXIMUM_COUNT,
@@ -80,7 +80,7 @@ export const groupFields = {
   overlap: flagField({
     title: "Overlap",
     summary:
-      "Whether a member may still run when its replacement starts. If not, it is frozen when its node is cut off, and starts elsewhere after 15 s",
+      "Whether a member may still run when its replacement starts. With no, a member whose node is cut off is frozen, and fails over after 15 s",
     otherwise: "yes, or no with a volume or a surge of 0",
     default: undefined,
   }),

@@ -60,7 +60,7 @@ export const networkKind: Kind<Network> = defineKind({
     },
     encryption: choiceField({
       title: "Encryption",
-      summary: "Whether WireGuard encrypts traffic between nodes. It does with auto and with on",
+      summary: "Whether WireGuard encrypts traffic between nodes. Both auto and on encrypt",
       choices: ["auto", "on", "off"],
       default: "auto",
     }),

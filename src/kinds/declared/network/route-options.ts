@@ -35,12 +35,12 @@ export const optionFields = {
   }),
   sticky: flagField({
     title: "Sticky",
-    summary: "Keep each client with one VM for as long as that serves, with a cookie",
+    summary: "Use sticky sessions: a cookie keeps each client with one VM, for as long as that VM is healthy",
     default: false,
   }),
   trustedProxies: wordsField({
     title: "Trusted proxies",
-    summary: "Address or range of a load balancer before the nodes, whose X-Forwarded-* headers count",
+    summary: "Address or range of a load balancer in front of the nodes, whose X-Forwarded-* headers are trusted",
     option: "trustedProxy",
     fileKey: "trusted_proxy",
     placeholder: "RANGE",

@@ -51,7 +51,7 @@ export const routeKind: Kind<Route> = defineKind({
     }),
     path: textField({
       title: "Path",
-      summary: "It gets this path and all below it, unless another route has a longer one",
+      summary: "Path prefix of the requests that the route gets. If several routes match, the longest path wins",
       otherwise: "/",
       placeholder: "PATH",
       maximumLength: MAXIMUM_PATH_LENGTH,
@@ -98,7 +98,7 @@ export const routeKind: Kind<Route> = defineKind({
     }),
     sampling: textField({
       title: "Sampling",
-      summary: "Share of its requests that begin a trace at the edge",
+      summary: "Share of the route's requests for which the proxy begins a trace",
       otherwise: DEFAULT_SAMPLING,
       placeholder: "PERCENT",
       maximumLength: 8,

@@ -107,7 +107,7 @@ export const serviceKind: Kind<Service> = defineKind({
       ...portWords,
       title: "Published at",
       summary:
-        "Where every node accepts clients for a port. The address is 127.0.0.1 by default. PORT is the service's only port, or that with the same number",
+        "Host port at which every node accepts clients for the service's PORT. ADDRESS defaults to 127.0.0.1. PORT defaults to the service's only port, or else to HOST_PORT",
       placeholder: "[ADDRESS:]HOST_PORT[:PORT][/udp]",
     }),
     address: floatingAddressField,
@@ -118,8 +118,7 @@ export const serviceKind: Kind<Service> = defineKind({
     }),
     check: textField({
       title: "Check",
-      summary:
-        "A VM gets connections only while it passes this check: tcp, http:PATH, https:PATH, grpc or grpc:SERVICE",
+      summary: "Health check that a VM must pass to get connections: tcp, http:PATH, https:PATH, grpc or grpc:SERVICE",
       placeholder: "CHECK",
       maximumLength: 256,
       expectation: "a check such as http:/healthz",
@@ -138,7 +137,7 @@ export const serviceKind: Kind<Service> = defineKind({
     }),
     checkTimeout: durationField({
       title: "Check's timeout",
-      summary: "How long the check may take. It is also the pause between two checks",
+      summary: "How long a health check may take. This is also the interval between two checks",
       otherwise: "2s",
       minimum: 1_000,
       maximum: 60_000,
