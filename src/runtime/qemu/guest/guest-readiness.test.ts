@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { ReadinessSource } from "#model/vm/vm.ts";
-import { bestReadiness, decideReadiness, type ReadinessRule } from "./guest-readiness.ts";
+import { aSpec } from "#test/support/store-fixtures.ts";
+import { bestReadiness, decideReadiness, mustReport, type ReadinessRule } from "./guest-readiness.ts";
 
 const cloudGuest: ReadinessRule = { readyPort: undefined, expectsAgent: false, expectsSsh: false, mayReport: true };
 
@@ -22,6 +23,14 @@ describe("a guest is ready", () => {
     assert.equal(readyAfter({}), undefined);
     assert.equal(readyAfter({}, "qemu_agent"), "qemu_agent");
     assert.equal(readyAfter({ mayReport: false }), "hypervisor", "nothing in it could report");
+  });
+
+  it("never without its check, also if its image has no agent", () => {
+    const specs = [{ readyCommand: "pg_isready" }, { readyPort: 80 }, {}];
+    assert.deepEqual(
+      specs.map((spec) => mustReport(aSpec(spec), { guestAgent: false })),
+      [true, true, false],
+    );
   });
 
   it("by the best known source at the end of its boot time", () => {

@@ -6,7 +6,8 @@
  * host.
  */
 import { readFile } from "node:fs/promises";
-import { type ReadinessSource, readinessSources } from "#model/vm/vm.ts";
+import { hasSecrets } from "#model/secret/vm-secrets.ts";
+import { type ReadinessSource, readinessSources, type VmSpec } from "#model/vm/vm.ts";
 import { replaceVolatileFile } from "#process/durable-file.ts";
 import type { GuestBoot } from "../../runtime.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
@@ -30,6 +31,12 @@ function expectedSources(rule: ReadinessRule): readonly ReadinessSource[] {
   // The QEMU guest agent answers before users can log in.
   if (rule.expectsSsh) return ["ssh"];
   return rule.mayReport ? ["guest", "ssh", "qemu_agent"] : ["hypervisor"];
+}
+
+/** Returns whether the start fails if the guest has not reported by its boot timeout. Other guests then count as ready. */
+export function mustReport(spec: VmSpec, image: { readonly guestAgent: boolean }): boolean {
+  const hasCheck = spec.readyPort !== 0 || spec.readyCommand !== "";
+  return hasCheck || hasSecrets(spec) || (image.guestAgent && spec.guestAgent !== false);
 }
 
 /** The most reliable known source, for a guest whose expected source did not report. */

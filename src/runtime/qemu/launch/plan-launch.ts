@@ -42,6 +42,7 @@ import { guestRuleOf } from "#model/cluster/guest-rule.ts";
 import { hideNesting } from "#model/cluster/processor.ts";
 import { egressRangesOf } from "#model/vm/vm-network.ts";
 import { hasSecrets } from "#model/secret/vm-secrets.ts";
+import { mustReport } from "../guest/guest-readiness.ts";
 import { imagesOfPrograms } from "#model/vm/vm-programs.ts";
 
 /** Every step of a launch gets this. */
@@ -165,7 +166,7 @@ function planNote(input: LaunchInput, plan: QemuPlan, hardware: BareMachine): In
     hasSsh: hasSsh(request),
     mayReport: hasSeed(request) && spec.guestAgent !== false,
     readyPort: spec.readyPort === 0 ? undefined : spec.readyPort,
-    mustReport: spec.readyPort !== 0 || hasSecrets(spec) || (image.guestAgent && spec.guestAgent !== false),
+    mustReport: mustReport(spec, image),
     gracePeriodMs: supportsPrograms(image) && spec.stopTimeoutMs === 0 ? USUAL_GRACE_PERIOD_MS : undefined,
     renewCommand: spec.renewCommand,
     publishedPorts: network.publishedPorts,
