@@ -16,10 +16,19 @@ import { volumeKind } from "#kinds/declared/volume.ts";
 import { type ObjectName, pathOf } from "#kinds/kind.ts";
 import { describeObject } from "#kinds/object-errors.ts";
 import { describe, invalid, listFirst } from "#model/names.ts";
+import { qualifiedName } from "#model/project.ts";
+import { imageUsersOf } from "#store/cache/find.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { StoredStack } from "#store/records/stack-record.ts";
 import { objectPathsOf } from "../stacks/service-of.ts";
-import { isWorkload, localPathOf, type StoredObject, workloadOf, workloadPathOf } from "../stacks/stack-objects.ts";
+import {
+  isWorkload,
+  localPathOf,
+  programPathOf,
+  type StoredObject,
+  workloadOf,
+  workloadPathOf,
+} from "../stacks/stack-objects.ts";
 import { ownerOf } from "./plan-owners.ts";
 import type { Planning } from "./steps.ts";
 
@@ -55,9 +64,8 @@ function findOthers({ view, targets }: Search, { stack: { project, services }, f
   const applied = new Set(services.filter(isDeclared).map(({ name }) => name));
   const inFile = new Set(services.map(({ name }) => name));
   const running = formerServices.filter((each) => workloadOf(view, project, each) !== undefined && !isDeclared(each));
-  const seen = new Set<string>();
   // After a rename, several services name one program. The latest counts.
-  const latest = running.filter((each) => seen.size < seen.add(`${workloadPathOf(each)}/${each.program}`).size);
+  const latest = [...Map.groupBy(running, programPathOf).values()].flatMap((same) => same.slice(0, 1));
   return {
     skipped: [...services, ...latest].filter(({ name }) => inFile.has(name) && !applied.has(name)),
     left: latest.filter(({ name }) => !inFile.has(name)),
@@ -89,10 +97,10 @@ export function sortUndeclared(search: Search, undeclared: readonly StoredObject
   const needed = keyless.filter(
     (object) => !withoutUsed(view, [object], (user) => targets.has(pathOf(user)) || pruned.has(pathOf(user)))[0],
   );
-  return { obsolete, prunable: candidates.filter((object) => !needed.includes(object) && !isData(header, object)) };
+  return { obsolete, prunable: candidates.filter((object) => !needed.includes(object) && !isKeptData(header, object)) };
 }
 
-function isData({ keepData }: ApplyHeader, { kind }: StoredObject): boolean {
+function isKeptData({ keepData }: ApplyHeader, { kind }: StoredObject): boolean {
   return keepData && kind === volumeKind.name;
 }
 
@@ -104,13 +112,14 @@ function withoutUsed(
 ): readonly StoredObject[] {
   const free = new Set<string>();
   for (const object of objects) {
-    const users = isWorkload(object) ? [] : [...view.usersOf(object).values()];
+    const users =
+      object.kind === "image" ? [...imageUsersOf(view, qualifiedName(object))] : [...view.usersOf(object).values()];
     const goes = (user: ObjectName): boolean => {
       const vm = user.kind === "vm" ? view.findVm(user.name, user.project) : undefined;
       const owner = vm?.intent.owner === undefined ? user : ownerOf(view, vm);
       return owner === undefined || vm?.intent.desiredState === "deleted" || free.has(pathOf(owner)) || givesUp(owner);
     };
-    if (users.every(goes)) free.add(pathOf(object));
+    if (isWorkload(object) || users.every(goes)) free.add(pathOf(object));
   }
   return objects.filter((object) => free.has(pathOf(object)));
 }
@@ -119,49 +128,48 @@ function withoutUsed(
 function chooseForDeletion({ view, header, stack }: Search, all: readonly StoredObject[]): readonly StoredObject[] {
   const objects = all.filter(({ kind }) => !header.keepData || !KEPT_WITH_DATA.includes(kind));
   if (header.services.length === 0) return objects;
-  const chosen = [...stack.records].flatMap(([project, record]) => {
-    const known = [...record.stack.services, ...record.formerServices];
-    const { named = [], others = [] } = Object.groupBy(known, ({ name }) =>
-      header.services.includes(name) ? "named" : "others",
-    );
-    const staying = others.filter(
-      (each) => record.stack.services.includes(each) || workloadOf(view, project, each) !== undefined,
-    );
-    const shared = staying.find(
-      (other) =>
-        other.kind !== "" &&
-        named.some((each) => record.stack.services.includes(each) && workloadPathOf(each) === workloadPathOf(other)),
-    );
-    if (shared !== undefined && record.stack.services.includes(shared)) {
-      const message = `service ${shared.name} runs in the same VM, so it would be deleted too`;
-      throw new BlixardError("INVALID_ARGUMENT", message, {
-        hint: "Name it too, or remove the service from the file.",
-      });
-    }
-    const current = record.stack.services.filter((each) => staying.includes(each));
-    return [...pathsOf(project, named).difference(pathsOf(project, current))];
-  });
-  const names = [...stack.records.values()]
-    .flatMap((record) => [...record.stack.services, ...record.formerServices])
-    .map(({ name }) => name);
-  const unknown = header.services.find((name) => !names.includes(name));
+  const records = [...stack.records.values()];
+  const known = new Set(records.flatMap(allServicesOf).map(({ name }) => name));
+  const unknown = header.services.find((name) => !known.has(name));
   if (unknown !== undefined)
     throw invalid(
       "header.services",
       `the stack has no service ${describe(unknown)}`,
       "Name services of its Compose file.",
     );
+  const chosen = new Set(records.flatMap((record) => [...ownPathsOf(record, header.services)]));
   return withoutUsed(
     view,
-    objects.filter((object) => chosen.includes(pathOf(object))),
+    objects.filter((object) => chosen.has(pathOf(object))),
     () => false,
+  );
+}
+
+function allServicesOf({ stack, formerServices }: StoredStack): readonly StackService[] {
+  return [...stack.services, ...formerServices];
+}
+
+/** Returns what only the services with these names have. @throws BlixardError INVALID_ARGUMENT */
+function ownPathsOf(record: StoredStack, names: readonly string[]): ReadonlySet<string> {
+  const { project, services } = record.stack;
+  const isNamed = ({ name }: StackService): boolean => names.includes(name);
+  const workloads = new Set(services.filter(isNamed).map(workloadPathOf));
+  const staying = services.filter((service) => !isNamed(service));
+  const neighbour = staying.find((service) => workloads.has(workloadPathOf(service)));
+  if (neighbour === undefined)
+    return pathsOf(project, allServicesOf(record).filter(isNamed)).difference(pathsOf(project, staying));
+  throw new BlixardError(
+    "INVALID_ARGUMENT",
+    `service ${neighbour.name} runs in the same VM, so it would be deleted too`,
+    {
+      hint: "Name it too, or remove the service from the file.",
+    },
   );
 }
 
 /** Names what stays although the file no longer has it. A Compose file has services, and no objects. */
 export function describeLeft(search: Search, left: readonly StoredObject[]): readonly string[] {
-  const isCompose = search.header.compose !== undefined;
-  const records = isCompose ? [...search.stack.records] : [];
+  const records = search.header.compose === undefined ? [] : [...search.stack.records];
   const paths = new Set(left.map(pathOf));
   const services = records.flatMap(([project, record]) =>
     findOthers(search, record)
@@ -170,9 +178,9 @@ export function describeLeft(search: Search, left: readonly StoredObject[]): rea
   );
   const explained = new Set(services.flatMap(({ project, service }) => [...pathsOf(project, [service])]));
   const disposable = new Set(records.flatMap(([, record]) => record.disposable.map(localPathOf)));
-  // An undo needs the images, and the user has nothing to decide about them.
+  // A disposable object stays only while something uses it, so the user has nothing to decide about it.
   const isSilent = (object: StoredObject): boolean =>
-    explained.has(pathOf(object)) || (isCompose && (object.kind === "image" || disposable.has(localPathOf(object))));
+    explained.has(pathOf(object)) || disposable.has(localPathOf(object));
   const titles = [
     ...services.map(({ service }) => `service ${service.name}`),
     ...left.filter((object) => !isSilent(object)).map((object) => titleInFile(search, object)),
@@ -187,7 +195,7 @@ export function describeLeft(search: Search, left: readonly StoredObject[]): rea
 /** Says of a volume how the Compose file has named it. */
 export function titleInFile({ stack }: Search, object: ObjectName): string {
   const record = object.kind === volumeKind.name ? stack.records.get(object.project) : undefined;
-  const mounts = [...(record?.stack.services ?? []), ...(record?.formerServices ?? [])].flatMap(({ name, volumes }) =>
+  const mounts = (record === undefined ? [] : allServicesOf(record)).flatMap(({ name, volumes }) =>
     volumes.filter((volume) => volume.name === object.name).map(({ source, path }) => source || `${path} of ${name}`),
   );
   return mounts[0] === undefined ? describeObject(object) : `${describeObject(object)} (${mounts[0]})`;

@@ -22,7 +22,7 @@ import { isFromCompose } from "./guess-services.ts";
 import { type FoundStack, MAXIMUM_ORIGINS, runningServicesOf } from "./read-stacks.ts";
 import type { Recognition } from "./recognise-stack.ts";
 import { objectPathsOf } from "./service-of.ts";
-import { findWorkload, isWorkload, localPathOf, workloadOf, workloadPathOf } from "./stack-objects.ts";
+import { findWorkload, isWorkload, localPathOf, programPathOf, workloadOf, workloadPathOf } from "./stack-objects.ts";
 
 export interface StackPlanning extends Pick<Recognition, "id" | "ids"> {
   readonly view: StoreView;
@@ -40,7 +40,7 @@ export const MAXIMUM_STACK_BYTES = 512 * 1024;
 const REMEMBERED = 100;
 const MAXIMUM_UNDECLARED = 1000;
 /** An object of these kinds has nothing but what the file says. */
-const DISPOSABLE_KINDS = ["service", "route", "certificate", "rule", "network", "backup-policy", "notifier"];
+const DISPOSABLE_KINDS = ["service", "route", "certificate", "rule", "network", "backup-policy", "notifier", "image"];
 
 /** @throws BlixardError REQUEST_TOO_LARGE */
 export function planStack(planning: StackPlanning): StoredStack {
@@ -176,7 +176,7 @@ function continued(
 }
 
 function identityOf(service: StackService): string {
-  return `${service.name} ${workloadPathOf(service)}/${service.program}`;
+  return `${service.name} ${programPathOf(service)}`;
 }
 
 /** The first one with each key stays. */

@@ -25,6 +25,7 @@ import {
   isWorkload,
   localPathOf,
   objectsIn,
+  programPathOf,
   type StoredObject,
   workloadOf,
   workloadPathOf,
@@ -83,10 +84,6 @@ function deriveRecord(view: StoreView, project: string, id: string, objects: rea
   return { ...create(StackRecordSchema), stack };
 }
 
-function bindingOf(service: StackService): string {
-  return `${workloadPathOf(service)}/${service.program}`;
-}
-
 /**
  * Returns each program of the stack's workloads as a service. The latest apply that has declared a program gives it its
  * name, so one service can be there twice while it changes its kind.
@@ -95,7 +92,7 @@ export function runningServicesOf(view: StoreView, { record, objects }: FoundSta
   const { project, services } = record.stack;
   const running = new Map<string, StackService>();
   for (const service of [...services, ...record.formerServices])
-    if (workloadOf(view, project, service) !== undefined) running.getOrInsert(bindingOf(service), service);
+    if (workloadOf(view, project, service) !== undefined) running.getOrInsert(programPathOf(service), service);
   const named = new Set(running.values().map(workloadPathOf));
   const guessed = objects
     .filter((object) => isWorkload(object) && !named.has(localPathOf(object)))

@@ -41,6 +41,10 @@ export function workloadPathOf({ kind, object }: Pick<StackService, "kind" | "ob
   return localPathOf({ kind, name: object });
 }
 
+export function programPathOf(service: StackService): string {
+  return `${workloadPathOf(service)}/${service.program}`;
+}
+
 /** Everything in a project, each before what it uses. The project itself is last. */
 export function objectsIn(view: StoreView, project: string): readonly StoredObject[] {
   const vms = view

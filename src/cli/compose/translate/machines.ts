@@ -19,6 +19,8 @@ export interface Machine {
   readonly name: string;
   /** The first one is the main program. */
   readonly services: readonly [Service, ...Service[]];
+  /** These would be further programs, but have no replicas. */
+  readonly idle: readonly Service[];
   readonly isJob: boolean;
   readonly hasVolumes: boolean;
 }
@@ -41,6 +43,7 @@ export function planMachines(
     const machine: Machine = {
       name: objectName(translation.prefix, main.name),
       services: [main, ...further],
+      idle: members.filter((service) => service !== main && service.count === 0),
       isJob: main.role !== "server",
       hasVolumes: members.some((service) => volumesOf(service).length > 0),
     };

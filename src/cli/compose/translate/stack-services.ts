@@ -21,7 +21,7 @@ export function stackServicesOf(
   plans: { readonly mounts: ReadonlyMap<Service, readonly Mount[]>; readonly images: ReadonlyMap<Service, string> },
 ): readonly StackService[] {
   return machines.flatMap(({ machine, kind, ports }) =>
-    machine.services.map((service, index) =>
+    [...machine.services, ...machine.idle].map((service, index) =>
       create(StackServiceSchema, {
         name: service.name,
         kind,
