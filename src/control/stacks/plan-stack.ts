@@ -35,7 +35,8 @@ export interface StackPlanning extends Pick<Recognition, "id" | "ids"> {
   readonly before: readonly FoundStack[];
 }
 
-export const MAXIMUM_STACK_BYTES = 512 * 1024;
+/** A record is one value of the store, and is written in one transaction. */
+const MAXIMUM_STACK_BYTES = 512 * 1024;
 /** An undo may bring back what no longer exists, so a record keeps the names of this many services and objects. */
 const REMEMBERED = 100;
 const MAXIMUM_UNDECLARED = 1000;

@@ -12,7 +12,7 @@ type Sender = Pick<TraceSummary, "project" | "vmName" | "group" | "service">;
 export function createStackNames(view: StoreView) {
   const known = new Map<string, string>();
   /** Without a name of its own, a further program has that of the program, and the main one that of its VM or group. */
-  function nameOf({ project = "", vmName = "", group = "", service }: Sender, mayGuess: boolean): string {
+  function nameOf({ project, vmName, group, service }: Sender, mayGuess: boolean): string {
     return known.getOrInsertComputed(JSON.stringify([project, vmName, group, service, mayGuess]), () => {
       const object = group === "" ? { kind: "vm", project, name: vmName } : { kind: "group", project, name: group };
       const owner = view.findVm(vmName, project)?.intent.owner?.name;
