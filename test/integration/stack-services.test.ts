@@ -3,10 +3,7 @@ import assert from "node:assert/strict";
 import { rename } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
-import { create } from "@bufbuild/protobuf";
-import { type ApplyHeader, ApplyHeaderSchema } from "#gen/api/blixard/v1/apply_pb.ts";
 import type { Stack } from "#gen/api/blixard/v1/stack_pb.ts";
-import { messagesOf } from "#cli/commands/apply/send-files.ts";
 import { kindPrefix } from "#store/kv/keys.ts";
 import { groupTable, vmTable } from "#test/support/apply-scene.ts";
 import { createStackScene } from "#test/support/stack-scene.ts";
@@ -40,13 +37,6 @@ function summaryOf({ services }: Stack): readonly string[] {
 async function forgetRecords({ api }: StackScene): Promise<void> {
   const success = [{ kind: "deletePrefix", prefix: kindPrefix("stacks") }] as const;
   await api.cache.waitForRevision((await api.store.transact({ compare: [], success })).revision);
-}
-
-async function takeDown(scene: StackScene, flags: Partial<Omit<ApplyHeader, "$typeName">>): Promise<string> {
-  const value = { stackId: (await scene.stack("shop")).id, prune: true, pruneAll: true, keepData: true, ...flags };
-  const { plan } = await scene.applies.apply(messagesOf({ tables: [] }, create(ApplyHeaderSchema, value)));
-  await scene.settled();
-  return plan?.problems.map(({ message }) => message).join() ?? "";
 }
 
 test("a stack has its services by the names of the file, with what runs each", async (context) => {
@@ -160,23 +150,6 @@ test("a stack without a record shows its services, and the next apply adopts it 
   await forgetRecords(scene);
   await scene.up("shop", SHOP.replace(', ports: ["6379:6379"]', ""));
   assert.ok(!scene.objects().includes("service shop-cache-ports"));
-});
-
-test("a stack can be taken down without its file, wholly or in part, and keeps its data", async (context) => {
-  const scene = await createStackScene(context);
-  await scene.up("shop", SHOP);
-  await assert.rejects(takeDown(scene, { services: ["my_web"] }), /service nginx runs in the same VM/);
-  assert.equal(await takeDown(scene, { services: ["cache"] }), "");
-  assert.deepEqual(
-    scene.objects().filter((each) => !each.startsWith("volume")),
-    ["network shop", "vm shop-nginx"],
-  );
-  const { volumes } = await scene.stack("shop");
-  assert.equal(await takeDown(scene, {}), "");
-  assert.partialDeepStrictEqual(await scene.stack("shop"), {
-    volumes,
-    services: Array.from({ length: 3 }, () => ({ status: { state: "absent" } })),
-  });
 });
 
 test("an apply explains a difference from Docker once, and repeats a likely mistake", async (context) => {

@@ -74,7 +74,18 @@ async function startShop(scene: Scene) {
   }
 
   assert.equal((await up(SHOP)).result, "succeeded");
-  return { up, states };
+  async function down(...services: string[]) {
+    const header = create(ApplyHeaderSchema, {
+      stackId: "set shop",
+      prune: true,
+      pruneAll: true,
+      keepData: true,
+      services,
+    });
+    return ended((await applies.apply(messagesOf({ tables: [] }, header))).apply);
+  }
+
+  return { up, down, states };
 }
 
 scenario("logs, commands and spans find a service by its name, also a further program of a VM", ONE, async (scene) => {
@@ -140,4 +151,17 @@ scenario("a failed apply and its problem name the service, which is again what i
   });
   assert.match(crashLoop?.title ?? "", /^VM shop-nginx .* \(services nginx(,| and) my_web of stack shop\)$/);
   assert.partialDeepStrictEqual(crashLoop, { stack: "shop", services: ["nginx", "my_web"] });
+});
+
+scenario("a stack can be taken down without its file, wholly or in part, and keeps its data", ONE, async (scene) => {
+  const { up, down, states } = await startShop(scene);
+  await assert.rejects(down("my_web"), /service nginx runs in the same VM/);
+  assert.deepEqual((await down("worker")).done, ["delete group shop-worker"]);
+  assert.deepEqual((await down()).done.toSorted(), [
+    "delete job shop-report",
+    "delete network shop",
+    "delete vm shop-nginx",
+  ]);
+  assert.deepEqual(await states(), ["nginx  absent", "my_web  absent", "worker  absent", "report  absent"]);
+  assert.ok(!(await up(SHOP)).done.some((change) => change.includes("volume")));
 });

@@ -55,7 +55,9 @@ export async function planRecord(planning: RecordPlanning): Promise<RecordPlan> 
   async function plan(input: ApplyInput, notes: readonly string[]): Promise<RecordPlan> {
     return { ...(await planApply(view, input, timeMs, turns)), reservedAddresses: reserveAddresses(input), notes };
   }
-  if (!items.every(isEarlier)) return plan({ ...common, declarations: declarationsOf(items) }, []);
+  // An apply that takes a stack down may have no items, and is no way back.
+  if (planning.header.pruneAll || !items.every(isEarlier))
+    return plan({ ...common, declarations: declarationsOf(items) }, []);
   // One object that cannot go back must not keep the others from it.
   const lost = new Set(findLost(view, items));
   const notes = [...lost].map(({ earlier }) => `${titleOfObject(earlier.object)} stays in the trash.`);
