@@ -3,9 +3,10 @@ import { succeeds } from "#base/waiting.ts";
 import { TRASH_MS } from "#disks/rules/disk-set.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { Vm } from "#model/vm/vm.ts";
-import type { SimulatedFault } from "#runtime/simulated/simulated-host.ts";
+import type { DriveState, SimulatedFault } from "#runtime/simulated/simulated-host.ts";
 import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
 import { liveDisksOn } from "#model/vm/move-vm.ts";
+import { LONGEST_DOWNTIME_MS } from "./checker/downtime-checker.ts";
 import { isVolume } from "./checker/ledger.ts";
 import { pickAny, pickVm, type Scene } from "./workload/operation.ts";
 import { allow } from "./workload/permits.ts";
@@ -40,6 +41,17 @@ const hostFaults: readonly SimulatedFault[] = [
 function powerOff(machine: SimulatedMachine): BegunFault {
   machine.powerOff();
   return { text: `${machine.id} loses its power`, end: machine.start };
+}
+
+/** Some of these faults last long enough to show a VM that stays down. */
+function breakDrive({ random }: Scene, { id, host }: SimulatedMachine, state: DriveState): BegunFault {
+  const crawlMs = random.pick([500, 1_500, 3_000, 15_000]);
+  host.setDrive(state, { crawlMs });
+  return {
+    text: `the drive of ${id} is ${state}${state === "crawling" ? `, with ${crawlMs} ms for a write` : ""}`,
+    ...(random.chance(0.2) && { durationMs: LONGEST_DOWNTIME_MS + 25_000 }),
+    end: () => host.setDrive("well"),
+  };
 }
 
 /** One machine at most is destroyed, and never the last server. */
@@ -146,12 +158,10 @@ export const faults: Readonly<Record<string, Fault>> = {
       { text: `the relays and the servers of copies on ${machine.id} crash` }
     ),
   },
-  full: {
-    weight: 2,
-    begin(_scene, { id, host }) {
-      host.setDrive("full");
-      return { text: `the disk of ${id} is full`, end: () => host.setDrive("well") };
-    },
+  full: { weight: 2, begin: (scene, machine) => breakDrive(scene, machine, "full") },
+  drive: {
+    weight: 4,
+    begin: (scene, machine) => breakDrive(scene, machine, scene.random.pick(["failing", "hanging", "crawling"])),
   },
   destruction: { weight: 1, begin: destroy },
   partition: {

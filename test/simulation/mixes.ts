@@ -81,7 +81,8 @@ export const mixes = {
     pauseMs: (random) => random.pick([200, 5000, 15_000, 30_000]),
     faultChances: [0.3, 0.6],
     faultFactors: {
-      full: 6,
+      full: 3,
+      drive: 3,
       relay: 3,
       loss: 3,
       partition: 2,
@@ -106,7 +107,7 @@ export const mixes = {
     steps: 40,
     pauseMs: (random) => random.pick([50, 2000, 10_000, 30_000]),
     faultChances: [0.05, 0.15, 0.3],
-    faultFactors: { guest: 0, hypervisor: 0, full: 0, damage: 0, target: 0, authority: 0, recovery: 0 },
+    faultFactors: { guest: 0, hypervisor: 0, full: 0, drive: 0, damage: 0, target: 0, authority: 0, recovery: 0 },
     faultDurationsMs: [500, 3000, 10_000, 25_000],
   },
   /** A stack gets build after build, and some are undone, while nodes, leaders and links fail. */
@@ -119,7 +120,17 @@ export const mixes = {
     steps: 25,
     pauseMs: (random) => random.pick([50, 2000, 15_000, 40_000]),
     faultChances: [0.05, 0.15, 0.3],
-    faultFactors: { guest: 0, hypervisor: 0, full: 0, damage: 0, target: 0, authority: 0, recovery: 0, destruction: 0 },
+    faultFactors: {
+      guest: 0,
+      hypervisor: 0,
+      full: 0,
+      drive: 0,
+      damage: 0,
+      target: 0,
+      authority: 0,
+      recovery: 0,
+      destruction: 0,
+    },
     faultDurationsMs: [500, 3000, 10_000, 25_000],
   },
 } satisfies Record<string, Mix>;

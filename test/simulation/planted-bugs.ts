@@ -3,18 +3,32 @@ import { readFileSync } from "node:fs";
 import { registerHooks } from "node:module";
 import type { RunName } from "./mixes.ts";
 
-export interface PlantedBug {
+interface Patch {
   /** This commit has fixed it. Absent: Blixard never had it. */
   readonly commit?: string;
   /** Its path is relative to `src/`. */
   readonly file: string;
   readonly right: string;
   readonly wrong: string;
+}
+
+/** Random runs find it. */
+export interface SeededBug extends Patch {
   /** The test searches only in this mix, which finds it often. */
   readonly mix: RunName;
   /** This seed has found it. The test tries it first, and prints another one if it no longer does. */
   readonly seed: number;
 }
+
+/** It needs a race that random runs rarely meet. */
+export interface ScenarioBug extends Patch {
+  /** This story of `scenarios/planted-bugs.test.ts` finds it, whatever else changes. */
+  readonly scenario: RegExp;
+  /** A checker then reports this. */
+  readonly violation: RegExp;
+}
+
+export type PlantedBug = SeededBug | ScenarioBug;
 
 export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   "unproved-successor": {
@@ -77,6 +91,27 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     wrong: 'isLeased ? "none" : "node"',
     mix: "copies",
     seed: 31,
+  },
+  "thaw-after-move": {
+    file: "disks/node/vm-copies.ts",
+    right: "return !assignment.force;",
+    wrong: "return true;",
+    scenario: /stays frozen/,
+    violation: /violation VM \w+ runs on node-\d and on node-\d/,
+  },
+  "ignored-log": {
+    file: "disks/protocol/change-record.ts",
+    right: "[...ranges, ...there.ranges]",
+    wrong: "ranges",
+    scenario: /only the lost node has got/,
+    violation: /violation .*(the complete copy on node-\d lacks it|has erased the second copy)/,
+  },
+  "no-takeover": {
+    file: "control/scheduler/plan-moves.ts",
+    right: "damageOf(view, vmId, diskCopy) !== undefined",
+    wrong: "true",
+    scenario: /does not stay down/,
+    violation: /violation VM \w+ stays down/,
   },
   "changed-at-rest": {
     file: "disks/protocol/sender-state.ts",

@@ -16,6 +16,7 @@ import { createSeededRandom, type SeededRandom } from "#test/support/seeded-rand
 import { auditCluster } from "./audit/audit.ts";
 import { checkApplies } from "./checker/apply-checker.ts";
 import { checkData } from "./checker/data-checker.ts";
+import { checkDowntime } from "./checker/downtime-checker.ts";
 import { checkJobs } from "./checker/job-checker.ts";
 import { checkLeases } from "./checker/lease-checker.ts";
 import { createLedger } from "./checker/ledger.ts";
@@ -85,6 +86,7 @@ export async function simulate(seed: number, mixName: MixName, onLine?: (line: s
     storeSnapshot: undefined,
   };
   checkStore(cluster);
+  checkDowntime(cluster);
   checkJobs(cluster);
   checkLeases(cluster);
   checkVerdicts(cluster);

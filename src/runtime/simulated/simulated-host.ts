@@ -103,6 +103,8 @@ export interface SimulatedGuest {
    * A write without a sync can be lost when the host loses its power.
    */
   write(contentOf: (disk: GuestDisk) => number, options: { readonly sync: boolean }): void;
+  /** Its open write has waited since this monotonic time, for its drive or for its copy. */
+  readonly waitingSinceMs: number | undefined;
   /** Its lease has ended, so it is halted. */
   readonly isFrozen: boolean;
   readonly freeze: GuestFreeze | undefined;

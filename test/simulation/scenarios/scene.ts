@@ -21,6 +21,7 @@ import { createMemoryTelemetry, type MemoryTelemetry } from "#test/support/memor
 import { formatTraceparent } from "#trace/w3c-trace-context.ts";
 import { translateRpcErrors } from "#wire/rpc-error.ts";
 import { checkData, type DataChecker } from "../checker/data-checker.ts";
+import { checkDowntime } from "../checker/downtime-checker.ts";
 import { checkJobs } from "../checker/job-checker.ts";
 import { checkLeases } from "../checker/lease-checker.ts";
 import { createLedger } from "../checker/ledger.ts";
@@ -54,6 +55,8 @@ interface SceneOptions extends Pick<ClusterOptions, "servers" | "scheduler" | "s
 interface Quirks {
   /** New guests never become ready, and are not killed for that. */
   silentGuests?: boolean;
+  /** Guests write nothing. */
+  idleGuests?: boolean;
   /** Suspended guests cannot continue. */
   unusableMemory?: boolean;
   /** Hosts cannot make the files of a copy, so no guest can move. */
@@ -159,6 +162,7 @@ export class Scene {
     this.data = checkData(cluster, this.ledger);
     checkMoments(cluster, this.ledger);
     checkStore(cluster);
+    checkDowntime(cluster);
     checkJobs(cluster);
     checkLeases(cluster);
     checkVerdicts(cluster);
@@ -399,7 +403,8 @@ async function setUp(scene: Scene, started = scene.machines.length): Promise<voi
   await scene.importImage();
   cluster.scheduler.after(0, function write(): void {
     checkCopiedSnapshots(cluster);
-    for (const guest of machines.flatMap(({ host }) => [...host.guests.values()]))
+    const writers = scene.quirks.idleGuests === true ? [] : machines;
+    for (const guest of writers.flatMap(({ host }) => [...host.guests.values()]))
       guest.write(() => ledger.nextWrite(), { sync: true });
     cluster.scheduler.after(WRITE_INTERVAL_MS, write);
   });
