@@ -66,6 +66,7 @@ const moveCauses: Readonly<Record<string, string>> = {
   requested: "on request",
   drive_failed: "whose drive failed",
   disks_damaged: "where its disks were damaged",
+  unreadable_disks: "whose drive could not read its disks",
   drained: "which was drained",
   only_server: "to the only server",
   older_disks: "back to older disks",

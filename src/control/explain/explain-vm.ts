@@ -206,6 +206,7 @@ const moveCauses: Readonly<Record<VmMoveReason, (move: VmMove) => string>> = {
   node_lost: whyMoved,
   drive_failed: whyMoved,
   disks_damaged: whyMoved,
+  unreadable_disks: whyMoved,
   drained: whyMoved,
   requested: ({ caller }) => `${actorOf(caller)} asked for the move`,
   only_server: () => "with two nodes, it is safest on the server",

@@ -18,6 +18,7 @@ import { recordsOf, toPlacementWrite } from "#store/writes/placement-write.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { planDrain, waitsForRetry } from "./plan-drain.ts";
 import { planEvacuation } from "./plan-evacuation.ts";
+import { planLeavingUnreadable } from "./plan-leave-unreadable.ts";
 import { planReturnToServer } from "./plan-return-to-server.ts";
 import type { Expiry } from "../loop/expiry.ts";
 import {
@@ -55,7 +56,9 @@ export function createDrainReconciler(
       const timeMs = clock.now();
       isWaiting = waitsForRetry(current, timeMs);
       const limits = { timeMs, maximumVmsPerNode };
-      const evacuation = planEvacuation(current, maximumVmsPerNode);
+      const evacuation = planEvacuation(current, maximumVmsPerNode).concat(
+        planLeavingUnreadable(current, limits) ?? [],
+      );
       // The others could choose the same VM, and a drive that has failed is more urgent.
       const departures =
         evacuation.length > 0

@@ -47,10 +47,10 @@ function describeDifferences(name: string, copy: VmDiskCopy): Texts {
     return {
       sinceMs,
       reason: `A scrub has found that the drive of ${fromNodeId}, on which the VM runs, cannot read a part of ${disks}`,
-      response: `The cluster keeps the copy on ${toNodeId} as it is`,
+      response: `The cluster does not repair the copy on ${toNodeId} from there`,
       advice: isInDoubt(copy)
         ? `The copy differs in other places too. To continue from it, stop the VM, and run \`blixard trash restore ${name}\`.`
-        : `Move the VM to its copy with \`blixard vm migrate ${name} --node ${toNodeId}\`, and replace that drive.`,
+        : `Replace that drive. If the VM does not move to its copy by itself, run \`blixard vm migrate ${name} --to ${toNodeId}\`.`,
     };
   }
   return {

@@ -26,14 +26,14 @@ export function planScrub(vm: Vm, repair: boolean, timeMs: number): VmPlacement 
         : "Only a VM with two copies of its disks can be scrubbed.";
     throw conflict(`VM ${name} has no complete copy of its disks`, hint);
   }
+  if (repair && hasUnreadableSource(copy)) {
+    const message = `cannot repair the copy of VM ${name}: ${copy.fromNodeId} cannot read a part of the VM's own disks`;
+    throw conflict(message, `Move the VM to its copy: \`blixard vm migrate ${name} --to ${copy.toNodeId}\`.`);
+  }
   if (status.state !== "running") throw notRunning(vm);
   if (!repair) return { ...placement, diskCopy: { ...copy, scrubRequestTimeMs: timeMs } };
   if (!hasDifferences(copy)) {
     throw conflict(`no differences are known for VM ${name}`, `Look for some: \`blixard vm scrub ${name} --wait\`.`);
-  }
-  if (hasUnreadableSource(copy)) {
-    const message = `cannot repair the copy of VM ${name}: ${copy.fromNodeId} cannot read a part of the VM's own disks`;
-    throw conflict(message, `Move the VM to its copy: \`blixard vm migrate ${name} --node ${copy.toNodeId}\`.`);
   }
   const ended = endDiskCopy(placement, { reason: "a repair was requested", timeMs });
   return { ...ended, diskSets: ended.diskSets.map((set) => ({ ...set, isDisputed: undefined })) };

@@ -89,6 +89,8 @@ export function whyMoved({ reason, fromNodeId, error = "" }: Pick<VmMove, "reaso
       return `the drive of ${fromNodeId} failed: ${error}`;
     case "disks_damaged":
       return `the disks on ${fromNodeId} were damaged: ${error}`;
+    case "unreadable_disks":
+      return `the drive of ${fromNodeId} could not read a part of the disks`;
     case "drained":
       return `${fromNodeId} was drained`;
     case "requested":

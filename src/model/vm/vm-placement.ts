@@ -166,6 +166,7 @@ export const vmMoveReasons = [
   "node_lost",
   "drive_failed",
   "disks_damaged",
+  "unreadable_disks",
   "drained",
   "requested",
   "only_server",

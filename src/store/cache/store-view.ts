@@ -98,7 +98,7 @@ export interface StoreView extends KindView {
   readonly roomRevision: number;
   /** IDs of VMs that have a node and were requested to run there, but do not run yet. */
   readonly startingVmIds: ReadonlySet<string>;
-  /** IDs of VMs whose node reports that it cannot use their disks. */
+  /** IDs of VMs whose node reports that it cannot use their disks, or a part of them. */
   readonly vmIdsWithFailedDisks: ReadonlySet<string>;
   /** IDs of VMs that are placed on the node. */
   vmIdsOnNode(nodeId: string): ReadonlySet<string>;

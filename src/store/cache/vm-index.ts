@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from "node:util";
 import { addCount, addIn, deleteIn, setOrDelete } from "#base/maps.ts";
 import type { Node, NodeAllocation, NodeResources, VmShare } from "#model/cluster/node.ts";
 import { activeNodesOf } from "#model/vm/vm-assignments.ts";
+import { goodDiskCopy, hasUnreadableSource } from "#disks/rules/disk-copy.ts";
 import { DISKS_DAMAGED, olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
 import { isUnproved } from "#model/vm/vm-intent.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
@@ -197,7 +198,9 @@ function createPlaceIndex(intents: ReadonlyMap<string, StoredIntent>) {
       if (nodeId === undefined) return setUnplaced(id, intents.get(id));
       addIn(idsByNode, nodeId, id);
       if (startingStates.has(vm.status.state)) starting.add(id);
-      if (isHaltedByDisk(vm.status) || vm.status.reason === DISKS_DAMAGED) withFailedDisks.add(id);
+      const copy = goodDiskCopy(vm.placement);
+      const isUnreadable = copy !== undefined && hasUnreadableSource(copy);
+      if (isHaltedByDisk(vm.status) || vm.status.reason === DISKS_DAMAGED || isUnreadable) withFailedDisks.add(id);
     },
     remove(vm: Vm): void {
       const { id } = vm.intent;

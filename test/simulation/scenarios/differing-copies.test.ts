@@ -10,9 +10,15 @@ import { STORE } from "../world/remote-store.ts";
 import { deleteOlderDisks, restoreOlderDisks } from "./recovery.ts";
 import { contentsOn, type Scene, scenario } from "./scene.ts";
 
-async function scrubAfter(scene: Scene, side: "first" | "second", damage: "rot" | "loseSector") {
+async function scrubAfter(
+  scene: Scene,
+  side: "first" | "second",
+  damage: "rot" | "loseSector",
+  beforeLaunch = Promise.resolve(),
+) {
   await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
   const places = await scene.createCopiedVm({ disks: [], diskCopies: 1, volumes: ["data"] });
+  scene.quirks.beforeLaunch = beforeLaunch;
   scene.damage(places[side], damage);
   await scene.settle(scene.vms.scrubVm({ vm: "db" }));
   return places;
@@ -69,7 +75,7 @@ describe("a copy that differs", () => {
   scenario("can be chosen with all its writes if the VM's own disk has rotted", { nodes: 2 }, async (scene) => {
     const { first, second } = await scene.createCopiedVm();
     // A simulated guest on a rotted disk would write only garbage.
-    for (const guest of first.host.guests.values()) Object.assign(guest, { write() {} });
+    scene.quirks.idleGuests = true;
     const contents = contentsOn(first);
     scene.damage(first, "rot");
     await scene.settle(scene.vms.scrubVm({ vm: "db" }));
@@ -89,11 +95,12 @@ describe("a drive that cannot read a block", () => {
     assert.deepEqual(await olderStates(scene), []);
   });
 
-  scenario("is never the source of a repair", { nodes: 2 }, async (scene) => {
-    const { first, second } = await scrubAfter(scene, "first", "loseSector");
+  scenario("is never the source of a repair: the VM moves to its copy", { nodes: 2 }, async (scene) => {
+    const launch = Promise.withResolvers<void>();
+    const { first, second } = await scrubAfter(scene, "first", "loseSector", launch.promise);
     assert.equal((await volumeStatus(scene))?.hasAllCopies, true);
     await assert.rejects(scene.vms.scrubVm({ vm: "db", repair: true }), /cannot read a part of the VM's own disks/);
-    await scene.settle(scene.vms.migrateVm({ vm: "db", node: second.id }));
+    await scene.settle(Promise.resolve(launch.resolve()));
     await scene.settle(scene.vms.scrubVm({ vm: "db" }));
     await scene.expectVm("db", { nodeId: second.id, diskCopy: { state: "complete", nodeId: first.id } });
     assert.deepEqual([(await scene.vm("db")).diskCopy?.scrub?.differences, scene.boots], [[], 1]);

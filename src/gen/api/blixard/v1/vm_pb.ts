@@ -1669,7 +1669,8 @@ export type VmMove = Message<"blixard.v1.VmMove"> & {
   fromNodeId: string;
 
   /**
-   * "node_lost", "drive_failed", "disks_damaged", "drained", "requested", "only_server" or "older_disks".
+   * "node_lost", "drive_failed", "disks_damaged", "unreadable_disks", "drained", "requested", "only_server" or
+   * "older_disks".
    *
    * @generated from field: string reason = 2;
    */
