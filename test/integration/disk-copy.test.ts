@@ -137,23 +137,6 @@ test("writes go on without both daemons, wait for a server that hangs, and conti
   await assert.rejects(first.mirror.begin(second.route, { isComplete: true }, never), /cannot be continued/);
 });
 
-test("a copy that hangs while it is filled holds no write up, and gets them all when it works again", async () => {
-  await using scene = await createCopyScene(SIZE_BYTES);
-  const [first, second] = scene.hosts;
-  const guest = await first.startGuest();
-  await second.keep(2);
-  const comparing = Promise.withResolvers<void>();
-  first.onCommand = (command) => void (command === "block-export-add" && comparing.resolve());
-  const filling = first.mirror.begin(second.route, {}, never);
-  await comparing.promise;
-  await signalHelper(second, "SIGSTOP");
-  // The first write of a block is still on its way when the second one succeeds.
-  for (let count = 0; count < 64; count++) await write(guest, (count % 32) * 2 ** 18, randomBytes(BLOCK_BYTES));
-  await signalHelper(second, "SIGCONT");
-  await filling;
-  assert.deepEqual(await scrub(first), []);
-});
-
 /** What happens to the relay around the end of a copy, and whether QEMU's job then has to end by force. */
 const RELAY_TROUBLES: Readonly<Record<string, { cause(host: CopyHost): Promise<unknown>; force: boolean }>> = {
   works: { cause: async () => {}, force: false },

@@ -18,7 +18,7 @@ export interface Comparisons {
    * Fills a copy, which holds the guest up only when this has resolved.
    * @param connect makes each write of the guest go to this copy
    */
-  fill(filled: FilledCopy, connect: () => Promise<unknown>, signal: AbortSignal): Promise<void>;
+  fillCopy(filled: FilledCopy, connect: () => Promise<unknown>, signal: AbortSignal): Promise<void>;
   scrub(route: CopyRoute, isUrgent: boolean, signal: AbortSignal): Promise<readonly ScrubResult[]>;
   /** Does `work` while nothing reads the disks. A scrub begins again afterwards. */
   withoutScrub(work: () => Promise<void>): Promise<void>;
@@ -109,7 +109,7 @@ export function createComparisons({ jobs, relay, clock, lifetime }: ComparisonsO
   }
 
   return {
-    async fill(filled, connect, signal) {
+    async fillCopy(filled, connect, signal) {
       const { route, session, recorded } = filled;
       // Only this relay knows what the copy misses, so its crash must fail the fill.
       const link = await relay.open(signal);

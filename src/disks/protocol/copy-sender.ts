@@ -120,7 +120,7 @@ export function createCopySender(options: CopySenderOptions): CopySender {
     await limitWaits(watch, options, signal, async (either) => {
       const startJobs = (): Promise<void> =>
         inTurn(async () => (either.throwIfAborted(), options.exclusively(() => jobs.start(epoch))));
-      await comparisons.fill({ route, session, recorded }, startJobs, either);
+      await comparisons.fillCopy({ route, session, recorded }, startJobs, either);
       while (!(await checkJobs(jobs))) await clock.delay(POLL_MS, either);
       await inTurn(async () => {
         either.throwIfAborted();
@@ -141,7 +141,11 @@ export function createCopySender(options: CopySenderOptions): CopySender {
       const note = (isComplete: boolean): Promise<void> =>
         state.change(() => (either.throwIfAborted(), { next: { epoch, isComplete } }));
       await awaitConnections(watch, options, either);
-      await comparisons.fill({ route, session }, () => note(false).then(() => relay.openWithCopies(either)), either);
+      await comparisons.fillCopy(
+        { route, session },
+        () => note(false).then(() => relay.openWithCopies(either)),
+        either,
+      );
       await requireComplete();
       await note(true);
     });

@@ -7,6 +7,7 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { matchJson } from "#base/json.ts";
 import { atMost } from "#base/waiting.ts";
+import { forOlderPeers } from "#model/cluster/rolling-upgrade.ts";
 import { descriptorOf, listenAtPath } from "#process/child-listener.ts";
 import { isAlive, isSameProcess, type ProcessIdentity } from "#process/identity.ts";
 import { identitySchema } from "#process/identity-schema.ts";
@@ -168,7 +169,9 @@ async function openLink(root: string, clock: Clock): Promise<RelayLink> {
     setCopies: async (epochs) => void (await ask({ kind: "targets", epochs }, z.null())),
     status: (epoch) => ask({ kind: "status", epoch }, statusSchema),
     connect: async (epoch, disk, ticket) => void (await ask({ kind: "connect", epoch, disk, ticket }, z.null())),
-    beginFill: async (epoch) => (await ask({ kind: "begin_fill", epoch }, z.nullable(z.boolean()))) === true,
+    beginFill: async (epoch) =>
+      (await ask({ kind: "begin_fill", epoch }, forOlderPeers("fillsWithoutWaiting", z.nullable(z.boolean())))) ===
+      true,
     finishFill: async (epoch) => (await ask({ kind: "finish_fill", epoch }, fillSchema)) ?? undefined,
     lock: async (epoch, disk, range) => void (await ask({ kind: "lock", epoch, disk, range }, z.null())),
     unlock: () => ask({ kind: "unlock" }, rangesSchema),

@@ -15,8 +15,7 @@
  * transaction that calls it complete makes it the copy. It can end alone, and it ends whenever the complete copy does.
  *
  * A next copy follows no reboot: it ends and begins again, so those rules hold for one copy only. The price is that
- * writes wait for the slower of two nodes meanwhile, and that the copy of a VM that does not run stays on a drained
- * node.
+ * the copy of a VM that does not run stays on a drained node.
  */
 import { isInFuture } from "#base/clock.ts";
 import { backoffMs } from "#base/waiting.ts";

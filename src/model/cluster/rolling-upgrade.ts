@@ -17,7 +17,7 @@
 export const OLDEST_RELEASE = "0.2.0";
 
 /** This program announces it. A peer that announces none has level 0. */
-export const FEATURE_LEVEL = 11;
+export const FEATURE_LEVEL = 12;
 
 interface UpgradeFeature {
   readonly level: number;
@@ -92,6 +92,12 @@ export const upgradeFeatures = {
     level: 11,
     since: "0.3.0",
     reason: "A node of 0.2.0 cannot say whether it has opened a port. So an apply does not check the ports there.",
+  },
+  fillsWithoutWaiting: {
+    level: 12,
+    since: "0.3.0",
+    reason:
+      "A relay of 0.2.0 runs until its copy ends. It answers `begin_fill` with null, makes each write wait for a next copy, and does not count what it confirms. So the daemon sends no missed ranges for it, and judges a drive by its oldest write.",
   },
 } as const satisfies Readonly<Record<string, UpgradeFeature>>;
 

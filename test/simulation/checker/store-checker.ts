@@ -5,8 +5,7 @@
 import { projectKind } from "#kinds/declared/project.ts";
 import { hasStopped, type Node } from "#model/cluster/node.ts";
 import { isAnswering } from "#model/cluster/node-verdict.ts";
-import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
-import { hasDifferences } from "#disks/rules/vm-disk-sets.ts";
+import { completeDiskCopy, isInDoubt } from "#disks/rules/disk-copy.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { currentMigration, MIGRATION_FAILED } from "#model/vm/vm-migration.ts";
@@ -48,7 +47,7 @@ export function checkStore(cluster: SimulatedCluster): void {
       if (copy === undefined || vm === undefined) continue;
       const excuse = excuses.getOrInsert(vmId, { drainMs: 0, migrationMs: 0 });
       const isAway = view.node(copy.toNodeId)?.alive !== true;
-      if (isAway || hasDifferences(copy)) excuse.migrationMs = cluster.clock.now();
+      if (isAway || isInDoubt(copy)) excuse.migrationMs = cluster.clock.now();
       if (isAway || !view.nodes().some((node) => certainlyFits(view, vm, node))) excuse.drainMs = cluster.clock.now();
     }
   }

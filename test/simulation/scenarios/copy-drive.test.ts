@@ -69,6 +69,28 @@ for (const [name, { state, stallMs, ...options }] of Object.entries(BAD_DRIVES))
   });
 }
 
+scenario("the copy of a guest that writes nothing leaves a drive that hangs", async (scene) => {
+  const { first, second } = await scene.createCopiedVm();
+  scene.quirks.idleGuests = true;
+  second.host.setDrive("hanging");
+  await scene.pass(30_000);
+  await scene.expectVm("db", { diskCopy: { state: "complete", nodeId: scene.otherThan(first, second).id } });
+});
+
+scenario(
+  "no copy becomes complete on a drive that is slow, although its node does not notice that",
+  { nodes: 2 },
+  async (scene) => {
+    scene.quirks.idleGuests = true;
+    await scene.createVm("first");
+    const slow = await scene.machineOf("first");
+    slow.host.setDrive("crawling", { crawlMs: 1_500 });
+    await scene.createVm("db", WITH_COPY);
+    const { failedDrive } = await scene.until("the end of the copy", () => copyOf(scene)?.failedDrive && copyOf(scene));
+    assert.deepEqual(failedDrive, { nodeId: slow.id, symptom: "hangs or is too slow" });
+  },
+);
+
 scenario("a drive that takes 2 s for one write keeps its copy", { nodes: 2 }, async (scene) => {
   const { second } = await scene.createCopiedVm();
   const copy = copyOf(scene);
