@@ -49,6 +49,13 @@ export const FIRST_APPLY: Command = {
   cli: ({ compose }) => `apply -f ${compose} --wait`,
 };
 
+export const COMPOSE_PS: Command = {
+  name: "compose ps",
+  grows: true,
+  cli: ({ compose }) => `compose -f ${compose} ps`,
+};
+export const VM_LIST: Command = { name: "vm list", grows: true, cli: () => "vm list" };
+
 const parsedFiles = new Map<string, ReturnType<typeof parseFile>>();
 
 /** A program has its declarations at hand. */
@@ -91,6 +98,8 @@ const change = (scene: Scene) => scene.writeNextVersion().then(() => scene.run(`
 
 export const COMMANDS: readonly Command[] = [
   { name: "convert", grows: true, cli: ({ compose }) => `convert -f ${compose}` },
+  COMPOSE_PS,
+  VM_LIST,
   { name: "diff, Compose", grows: true, cli: ({ compose }) => `diff -f ${compose}` },
   {
     name: "diff, TOML",

@@ -14,7 +14,7 @@ import { launchBrowser, openProfile } from "#test/web/browser.ts";
 import { runConsole } from "#test/web/run-console.ts";
 import { speedBudget } from "./budget.ts";
 import { openScene, type Scene } from "./commands-scene.ts";
-import { type Command, COMMANDS, FIRST_APPLY } from "./commands-table.ts";
+import { type Command, COMMANDS, COMPOSE_PS, FIRST_APPLY, VM_LIST } from "./commands-table.ts";
 import { readCpuSeconds } from "./process-usage.ts";
 import { alignColumns, type BenchmarkRow } from "./report.ts";
 import { bootstrap, median } from "./statistics.ts";
@@ -66,8 +66,10 @@ export async function benchCommands(): Promise<BenchmarkRow[]> {
   console.log(alignColumns(table).join("\n"));
   return [
     ...rows,
-    await compareWithCompose(stages[0], "usual size"),
-    await compareWithCompose(stages[1], `× ${SCALE}`),
+    ...(CHOSEN.test("compose ps") ? [await comparePsWithList(stages[0])] : []),
+    ...(CHOSEN.test("convert")
+      ? [await compareWithCompose(stages[0], "usual size"), await compareWithCompose(stages[1], `× ${SCALE}`)]
+      : []),
   ];
 }
 
@@ -94,6 +96,17 @@ async function compareWithCompose({ node, compose }: Scene, size: string): Promi
   }
   const what = `CPU of convert over docker compose config, ${size}`;
   const budget = speedBudget({ atMost: 1 });
+  return { what, unit: "×", interval: bootstrap(ratios, median), budget, observations: ratios.length };
+}
+
+/** The two differ by little, so they need more rounds than the others. */
+const PS_ROUNDS = 15;
+
+async function comparePsWithList(stage: Stage): Promise<BenchmarkRow> {
+  const cpuMsOf = async (command: Command): Promise<number> => (await measure(command, "cli", stage)).cpuMs;
+  const ratios: number[] = [];
+  while (ratios.length < PS_ROUNDS) ratios.push((await cpuMsOf(COMPOSE_PS)) / (await cpuMsOf(VM_LIST)));
+  const [what, budget] = ["CPU of compose ps over vm list, usual size", speedBudget({ atMost: 1 })];
   return { what, unit: "×", interval: bootstrap(ratios, median), budget, observations: ratios.length };
 }
 

@@ -10,6 +10,7 @@ const kindsWithNoun = allKinds.filter(({ name }) => !name.includes("-"));
 /** The summary of each noun, in the order of the help. */
 export const nouns: Readonly<Record<string, string>> = {
   vm: "virtual machines",
+  compose: "stacks of Compose files, as with docker compose",
   backup: "backups of VMs, their targets and their policies",
   ...Object.fromEntries(kindsWithNoun.map(({ name, summary }) => [name, summary])),
   explain: "why VMs and nodes are as they are",

@@ -7,6 +7,27 @@ import type { Command } from "./command.ts";
 export type CommandTable = Readonly<Record<string, () => Promise<Command>>>;
 
 export const commandTable: CommandTable = {
+  "compose up": async () => (await import("./commands/compose/up.ts")).composeUp,
+  "compose down": async () => (await import("./commands/compose/down.ts")).composeDown,
+  "compose ps": async () => (await import("./commands/compose/ps.ts")).composePs,
+  "compose logs": async () => (await import("./commands/compose/logs.ts")).composeLogs,
+  "compose exec": async () => (await import("./commands/compose/exec.ts")).composeExec,
+  "compose run": async () => (await import("./commands/compose/run.ts")).composeRun,
+  "compose restart": async () => (await import("./commands/compose/change-state.ts")).composeRestart,
+  "compose stop": async () => (await import("./commands/compose/change-state.ts")).composeStop,
+  "compose start": async () => (await import("./commands/compose/change-state.ts")).composeStart,
+  "compose scale": async () => (await import("./commands/compose/change-state.ts")).composeScale,
+  "compose kill": async () => (await import("./commands/compose/change-state.ts")).composeKill,
+  "compose rm": async () => (await import("./commands/compose/down.ts")).composeRm,
+  "compose cp": async () => (await import("./commands/compose/exec.ts")).composeCp,
+  "compose config": async () => (await import("./commands/compose/config.ts")).composeConfig,
+  "compose stats": async () => (await import("./commands/compose/stats.ts")).composeStats,
+  "compose port": async () => (await import("./commands/compose/ps.ts")).composePort,
+  "compose ls": async () => (await import("./commands/compose/ps.ts")).composeLs,
+  "compose build": async () => (await import("./commands/compose/build.ts")).composeBuild,
+  "compose pull": async () => (await import("./commands/compose/build.ts")).composePull,
+  "compose version": async () => (await import("./commands/compose/config.ts")).composeVersion,
+
   "vm create": async () => (await import("./commands/vm/create.ts")).vmCreate,
   "vm list": async () => (await import("./commands/vm/list.ts")).vmList,
   "vm get": async () => (await import("./commands/vm/get.ts")).vmGet,

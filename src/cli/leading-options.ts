@@ -26,15 +26,8 @@ function moveComposeOptions(leading: readonly string[], words: readonly string[]
   }
   const [verb, ...own] = rest;
   if (verb === undefined) return ["compose"];
+  const firstValue = own.findIndex((word) => !word.startsWith("-"));
   // Compose still accepts this earlier spelling.
-  if (
-    own
-      .slice(
-        0,
-        own.findIndex((word) => !word.startsWith("-")),
-      )
-      .includes("--no-TTY")
-  )
-    own[own.indexOf("--no-TTY")] = "--no-tty";
-  return ["compose", verb === "-v" || verb === "--version" ? "version" : verb, ...options, ...own];
+  const spelled = own.map((word, index) => (word === "--no-TTY" && index < firstValue ? "--no-tty" : word));
+  return ["compose", verb === "-v" || verb === "--version" ? "version" : verb, ...options, ...spelled];
 }

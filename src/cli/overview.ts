@@ -23,6 +23,10 @@ const nounExamples: Readonly<Record<string, Examples>> = {
     "Create a VM": "blixard vm create web --image demo --wait",
     "See the reason for its state": "blixard vm get web",
   },
+  compose: {
+    "Start the stack of this folder": "blixard compose up -d",
+    "Choose the files and the name before the verb": "blixard compose -f compose.yaml -f prod.yaml -p shop ps",
+  },
   explain: { "See why it is on its node": "blixard explain vm web" },
   image: { "Import a well-known image": "blixard image import debian-13" },
   node: { "Run a node": "blixard node run --config blixard.toml" },

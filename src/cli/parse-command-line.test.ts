@@ -57,11 +57,14 @@ test("no option of any command drops a value: it adds up, or is refused when it 
     disk: ["name=a,size=1GiB", "name=b,size=1GiB"],
     mount: [`${import.meta.filename}:/a`, `${import.meta.filename}:/b`],
     program: ["one -- true", "two -- true"],
+    status: ["running", "exited"],
+    filter: ["name=a", "name=b"],
+    "compose run volume": ["./a:/a:ro", "./b:/b:ro"],
     sshKey: [key("A"), key("B")],
   };
   for (const { name, words, options, parse } of commands) {
     for (const { property, option, repeatable } of options) {
-      const [first, second] = examples[property] ?? ["a=1", "b=2"];
+      const [first, second] = examples[`${name} ${property}`] ?? examples[property] ?? ["a=1", "b=2"];
       const argv = [option, first, option, second, ...words.flatMap(({ before, word }) => [...before, word])];
       if (repeatable) {
         const line = parse(argv);

@@ -2,6 +2,7 @@
 import { suggest } from "#config/suggest.ts";
 import { logSourceKinds } from "#model/log/log-query.ts";
 import { firstWords, verbsAfter } from "./all-commands.ts";
+import { missingComposeVerbs } from "./commands/compose/other-verbs.ts";
 import { usageError } from "./usage-error.ts";
 
 /** docker, kubectl, virsh, incus, multipass and others use these words for our verbs. */
@@ -23,6 +24,8 @@ const OTHER_WORDS: Readonly<Record<string, readonly string[]>> = {
 export function refuseUnknownCommand([noun = "", verb = "", next = ""]: readonly string[]): never {
   const verbs = verbsAfter([noun]);
   if (verbs.length === 0) return refuse(noun, suggestCommand(noun), "blixard");
+  const lack = noun === "compose" && Object.hasOwn(missingComposeVerbs, verb) ? missingComposeVerbs[verb] : undefined;
+  if (lack !== undefined) return usageError(`there is no command "compose ${verb}", because ${lack[0]}`, lack[1]);
   if (verb === "logs" && logSourceKinds.some((kind) => kind === noun)) {
     return refuse(`${noun} ${verb}`, `logs ${noun}/NAME`, "blixard");
   }
@@ -36,8 +39,11 @@ export function refuseUnknownCommand([noun = "", verb = "", next = ""]: readonly
 /** The first word of a command line may be a verb without its noun, most likely one of `vm`, or a mistyped noun. */
 function suggestCommand(word: string): string | undefined {
   const commands = firstWords.flatMap((noun) => verbsAfter([noun]).map((verb) => ({ noun, verb })));
+  // The verbs of Compose work only in a folder with its files, so the others come first.
   const meant =
-    commands.find(({ verb }) => verb === word) ?? commands.find(({ verb }) => OTHER_WORDS[verb]?.includes(word));
+    commands.find(({ noun, verb }) => verb === word && noun !== "compose") ??
+    commands.find(({ verb }) => OTHER_WORDS[verb]?.includes(word)) ??
+    commands.find(({ verb }) => verb === word);
   return meant === undefined ? suggest(word, firstWords) : `${meant.noun} ${meant.verb}`;
 }
 

@@ -25,7 +25,7 @@ test("a Compose file moves in, survives a dead machine with every row, is traced
       });
     /** The worker removes each upload when Redis has its content. Resolves with the list there. */
     async function awaitUploads(machine: ClusterMachine, count: number): Promise<string> {
-      const line = ["vm", "exec", "shop-queue", "--", "redis-cli", "lrange", "uploads", "0", "-1"];
+      const line = ["compose", "-p", "shop", "exec", "queue", "redis-cli", "lrange", "uploads", "0", "-1"];
       return waitFor(`${count} uploads in Redis`, async () => {
         const { exitCode, stdout } = await machine.node.cli(line);
         return exitCode === 0 && stdout.split("\n").length > count && stdout.trim() !== "" && stdout;
@@ -33,7 +33,9 @@ test("a Compose file moves in, survives a dead machine with every row, is traced
     }
 
     assert.match(await follow(first), /^\[vm.programs.worker\]$/m);
-    assert.match(await follow(first), /\+ vm shop-queue[^]*run 1 of job shop-migrate succeeded[^]*^order 1 by/m);
+    const movedIn = await follow(first);
+    assert.match(movedIn, /\+ vm shop-queue[^]*run 1 of job shop-migrate succeeded[^]*^order 1 by/m);
+    assert.match(movedIn, /^shop-web .* worker .* Up .*\(healthy\)/m);
     assert.match(await follow(first), /^ tea$/m);
     assert.equal(await awaitUploads(first, 1), "moved-in\n");
     await tutorial.run(first, "blixard diff -f compose.yaml");
@@ -67,7 +69,7 @@ test("a Compose file moves in, survives a dead machine with every row, is traced
     assert.match(output, /The stock list is missing\./);
     assert.equal(await ask(second, ""), allRows);
     await writeFile(join(tutorial.folder, "bin/server"), "#!/bin/sh\necho 'The list is back.'\nexec ./shop\n");
-    assert.match(await tutorial.run(second, `${ship}blixard logs shop-web`), /main \| The list is back\./);
+    assert.match(await tutorial.run(second, `${ship}blixard compose logs web`), /^web +\| The list is back\./m);
     assert.equal(await ask(second, ""), allRows);
     assert.equal(tutorial.blocks.length, 0, "every command of this part has run");
   }));

@@ -6,6 +6,7 @@ import { test } from "node:test";
 import { allCommands } from "#cli/all-commands.ts";
 import { optionName } from "#cli/command.ts";
 import { findCommand } from "#cli/command-table.ts";
+import { moveLeadingOptions } from "#cli/leading-options.ts";
 import { namedCommands } from "./markdown.ts";
 
 const repositoryDir = join(import.meta.dirname, "../..");
@@ -14,7 +15,7 @@ const documents = ["README.md", ...globSync("docs/{tutorials,how-to,explanation}
 async function findMistakes(markdown: string): Promise<readonly string[]> {
   const mistakes: string[] = [];
   for (const words of namedCommands(markdown)) {
-    const found = await findCommand(allCommands, words);
+    const found = await findCommand(allCommands, moveLeadingOptions(words));
     if (found === undefined) {
       const isFamily = Object.keys(allCommands).some((name) => name.startsWith(`${words.join(" ")} `));
       if (!isFamily) mistakes.push(`there is no command ${words.join(" ")}`);

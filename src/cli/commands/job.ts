@@ -117,7 +117,7 @@ async function awaitResult(context: CommandContext, begun: JobObject, options: P
 }
 
 /** Waits for the newest run that `begun` has, and for its retries. @throws ProgramFailedError unless it succeeds */
-async function followRun(context: CommandContext, begun: JobObject, { timeout }: Partial<WaitOptions>) {
+export async function followRun(context: CommandContext, begun: JobObject, { timeout }: Partial<WaitOptions>) {
   const { id, name, project } = begun.metadata;
   const [first] = assignedOf(begun).runs;
   const command = `\`blixard job run ${name}\``;

@@ -1,23 +1,15 @@
 /** `blixard logs`. */
 import { setTimeout as delay } from "node:timers/promises";
-import type { MessageInitShape } from "@bufbuild/protobuf";
-import { isPassing } from "#base/errors.ts";
-import { type LogEntry, LogEntrySchema, type LogFilterSchema, LogService } from "#gen/api/blixard/v1/log_pb.ts";
+import { type LogEntry, LogEntrySchema } from "#gen/api/blixard/v1/log_pb.ts";
 import { logOrigins, logSeverities } from "#model/log/log-query.ts";
-import { FOLLOW_INTERVAL_MS, type ReadPage, readTail, readToEnd } from "#view/log/log-pages.ts";
-import { describeLacks } from "#view/log/log-texts.ts";
+import { FOLLOW_INTERVAL_MS, readTail, readToEnd } from "#view/log/log-pages.ts";
 import { optionalTimeToMessage } from "#wire/common-codec.ts";
-import { fromRpcError } from "#wire/rpc-error.ts";
 import { choiceOption, defineCommand, flag, option, textOption } from "../command.ts";
-import type { CommandContext } from "../context.ts";
 import { entryLines } from "../log/entry-lines.ts";
+import { createPageReader, parseTail } from "../log/read-log.ts";
 import { nodeOptions } from "../node-options.ts";
 import { usageError } from "../usage-error.ts";
 import { pointInTime, wholeNumber } from "../values.ts";
-
-const MAXIMUM_TAIL = 100_000;
-/** These attempts outlast the restart of the only server's machine. */
-const ATTEMPTS = 300;
 
 export const logs = defineCommand({
   summary: "Prints the logs of a group, a job, a service or a VM.",
@@ -88,43 +80,8 @@ export const logs = defineCommand({
   },
 });
 
-/** It warns once of what the pages lack. A follower that has begun waits for a server that is away. */
-function createPageReader(
-  { node, printer, signal }: CommandContext,
-  name: string,
-  follows: boolean,
-  filter: MessageInitShape<typeof LogFilterSchema>,
-): ReadPage {
-  /** The name keeps its meaning if an object of another kind gets it meanwhile. */
-  let fullName: string | undefined;
-  let lacks: readonly string[] = [];
-  return async (wanted) => {
-    for (let failures = 0; ; failures++) {
-      try {
-        const page = await node.client(LogService).readLogs({ ...wanted, name: fullName ?? name, filter });
-        await printer.note(...describeLacks(page).filter((lack) => !lacks.includes(lack)));
-        lacks = describeLacks(page);
-        fullName = page.name;
-        return page;
-      } catch (error) {
-        const failure = fromRpcError(error);
-        const mayRetry = follows && fullName !== undefined && isPassing(failure) && failures < ATTEMPTS;
-        if (signal.aborted || !mayRetry) throw error;
-        if (failures === 0) await printer.note(`${failure.message}; trying again.`);
-        await delay(FOLLOW_INTERVAL_MS, undefined, { signal });
-      }
-    }
-  };
-}
-
 /** Otherwise, the run would be taken for a version of a group with the same name. */
 function nameOfJob(name: string): string {
   if (!name.includes("/")) return `job/${name}`;
   return name.startsWith("job/") ? name : usageError("only a job has runs", "For a group, use --version.");
-}
-
-function parseTail(text: string): number {
-  const lines = wholeNumber(text);
-  if (lines <= MAXIMUM_TAIL) return lines;
-  return usageError(`${lines} lines are too many`, `Ask for at most ${MAXIMUM_TAIL}, or leave --tail out to get all.`);
 }

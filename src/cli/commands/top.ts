@@ -71,7 +71,7 @@ interface TopScreen {
   print(): Promise<void>;
 }
 
-async function showTop(context: CommandContext, watch: boolean, read: () => Promise<TopScreen>): Promise<void> {
+export async function showTop(context: CommandContext, watch: boolean, read: () => Promise<TopScreen>): Promise<void> {
   const { io, printer, signal } = context;
   const isTable = printer.format === "table";
   for (;;) {

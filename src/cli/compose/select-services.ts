@@ -5,7 +5,7 @@
  * of their network. Services that share a VM are applied together.
  */
 import type { StackService } from "#gen/api/blixard/v1/stack_pb.ts";
-import type { Table } from "../file/read-file.ts";
+import type { LoadedFiles, Table } from "../file/read-file.ts";
 import { objectName } from "./translate/names.ts";
 
 export interface ServiceSelection {
@@ -27,8 +27,10 @@ export function selectServices(
   { prefix, tables, services }: Translated,
   described: readonly StackService[],
   { services: chosen, prepared = [] }: ServiceSelection,
-): { readonly tables: readonly Table[]; readonly services: readonly StackService[] } {
-  const workloads = new Set(services.filter(({ name }) => chosen.includes(name)).map(({ object }) => object));
+): Required<Pick<LoadedFiles, "tables" | "services" | "preparedTables">> {
+  const named = (names: readonly string[]) => services.filter(({ name }) => names.includes(name));
+  const workloads = new Set(named(chosen).map(({ object }) => object));
+  const preparedPaths = new Set(named(prepared).map(({ kind, object }) => pathOf({ kind, name: object })));
   const { applied = [], skipped = [] } = Object.groupBy(services, ({ object }) =>
     workloads.has(object) ? "applied" : "skipped",
   );
@@ -36,16 +38,18 @@ export function selectServices(
     [
       ...applied.flatMap(objectsOf),
       ...skipped
-        .filter(({ name }) => prepared.includes(name))
+        .filter(({ kind, object }) => preparedPaths.has(pathOf({ kind, name: object })))
         .flatMap(objectsOf)
         .filter(({ kind }) => PREPARED_KINDS.includes(kind)),
     ].map(pathOf),
   );
   const omitted = new Set(skipped.flatMap(objectsOf).map(pathOf)).difference(needed);
   const absent = new Set(skipped.map(({ object }) => object));
+  const pathOfTable = ({ format, declaration }: Table): string => pathOf({ kind: format.kind, name: declaration.name });
   return {
+    preparedTables: tables.filter((table) => preparedPaths.has(pathOfTable(table))),
     tables: tables
-      .filter(({ format, declaration }) => !omitted.has(pathOf({ kind: format.kind, name: declaration.name })))
+      .filter((table) => !omitted.has(pathOfTable(table)))
       .map((table) => (absent.size === 0 ? table : withoutWaiting(table, absent))),
     services: described.map(({ name, profiles, image, fingerprint, ...empty }) => {
       const translated = services.find((service) => service.name === name);

@@ -76,10 +76,12 @@ export interface LoadedFiles {
   /** Only Compose files have these two. The header names their stack, and has no flags. */
   readonly services?: readonly StackService[];
   readonly header?: ApplyHeader;
+  /** The VMs, groups and jobs of the services that the apply prepares. See `ServiceSelection`. */
+  readonly preparedTables?: readonly Table[];
   /** Translates Compose files again, with the folders that each image declares with `VOLUME`. @throws ConfigError */
   readonly withImageVolumes?: (
     folders: ReadonlyMap<string, readonly string[]>,
-  ) => Promise<Pick<LoadedFiles, "files" | "tables" | "services">>;
+  ) => Promise<Pick<LoadedFiles, "files" | "tables" | "services" | "preparedTables">>;
   /** It is set if the files were written for another project. */
   readonly movedTo?: string | undefined;
   readonly files: readonly ParsedFile[];

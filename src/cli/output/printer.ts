@@ -10,6 +10,8 @@ export type OutputFormat = (typeof outputFormats)[number];
 
 type Printed<D extends DescMessage> = MessageInitShape<D>;
 
+type Streams = Pick<CliIo, "stdout" | "stderr" | "environment">;
+
 interface List<Row> {
   readonly columns: readonly Column<Row>[];
   readonly rows: readonly Row[];
@@ -20,9 +22,9 @@ interface List<Row> {
 export class Printer {
   readonly format: OutputFormat;
   readonly style: Style;
-  readonly #io: CliIo;
+  readonly #io: Streams;
 
-  constructor(format: OutputFormat, io: CliIo) {
+  constructor(format: OutputFormat, io: Streams) {
     this.format = format;
     this.style = chooseStyle(io.stdout, io.environment);
     this.#io = io;
@@ -85,7 +87,7 @@ export class Printer {
   }
 }
 
-async function toYaml(value: JsonValue): Promise<string> {
+export async function toYaml(value: JsonValue): Promise<string> {
   const { stringify } = await import("yaml");
   // Many readers, such as PyYAML and Ansible, follow YAML 1.1: for them, `no` without quotes is false.
   return stringify(value, { compat: "yaml-1.1" });

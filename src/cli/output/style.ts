@@ -2,12 +2,12 @@
 import type { Environment } from "#config/paths.ts";
 import { styleText } from "node:util";
 
-export type StyleName = "bold" | "dim" | "red" | "green" | "yellow" | "cyan";
+export type StyleName = "bold" | "dim" | "red" | "green" | "yellow" | "cyan" | "magenta" | "blue";
 export type Style = (name: StyleName, text: string) => string;
 
 export const plainStyle: Style = (_name, text) => text;
 
-const colouredStyle: Style = (name, text) => text && styleText(name, text, { validateStream: false });
+export const colouredStyle: Style = (name, text) => text && styleText(name, text, { validateStream: false });
 
 export function chooseStyle(stream: { readonly isTerminal: boolean }, environment: Environment): Style {
   const refused = (environment["NO_COLOR"] ?? "") !== "" || environment["TERM"] === "dumb";

@@ -3,6 +3,7 @@ import { posix } from "node:path";
 import { FileKind, GuestService } from "#gen/api/blixard/v1/guest_pb.ts";
 import { BlixardError, causeChain } from "#base/errors.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
+import { flag } from "../command.ts";
 import type { CommandContext } from "../context.ts";
 import { exitCodes } from "../failure.ts";
 import type { CliIo } from "../io.ts";
@@ -11,6 +12,10 @@ import { withSlashes } from "../local-files.ts";
 import { nameOfCopy, pathInGuest } from "./copy-folder.ts";
 import { type Download, downloadFiles, isLocalFolder } from "./download-files.ts";
 import { uploadFiles } from "./upload-files.ts";
+
+export const allLinksOption = flag(
+  "Also copy links that lead out of a folder from the guest. Use it only for guests that you trust.",
+);
 
 export interface Copy {
   readonly vm: string;

@@ -7,6 +7,8 @@ import { type CommandSchema, type ExecRequestSchema, GuestService } from "#gen/a
 import { fromRpcError } from "#wire/rpc-error.ts";
 import type { CommandContext } from "../context.ts";
 import { OutputClosedError } from "../failure.ts";
+import type { CliIo } from "../io.ts";
+import { reportFailure } from "../run-command.ts";
 
 export type ExecOutcome =
   | { readonly kind: "exited"; readonly code: number }
@@ -18,6 +20,9 @@ export type ExecOutcome =
 type Request = NonNullable<MessageInitShape<typeof ExecRequestSchema>["message"]>;
 
 const DEFAULT_ROWS = 24;
+/** These are the exit codes of timeout(1) and of ssh, because commands use the small numbers themselves. */
+const TIMED_OUT = 124;
+const CONNECTION_LOST = 255;
 
 /** @throws if the command does not start, or nobody reads its output. It has then ended */
 export async function execInGuest(
@@ -67,6 +72,17 @@ export async function execInGuest(
     if (lacksAgent(error)) return { kind: "no-agent" };
     throw error;
   }
+}
+
+/** Prints the error of a command that has failed. */
+export async function exitCodeOfExec(outcome: Exclude<ExecOutcome, { kind: "no-agent" }>, io: CliIo): Promise<number> {
+  if (outcome.kind === "exited") return outcome.code;
+  return reportFailure(
+    outcome.error,
+    "table",
+    io,
+    outcome.error.code === "DEADLINE_EXCEEDED" ? TIMED_OUT : CONNECTION_LOST,
+  );
 }
 
 /** Returns whether the guest has no agent, so that only SSH can reach it. */

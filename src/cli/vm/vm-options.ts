@@ -211,7 +211,7 @@ export function networkOf(text: string): NetworkDraft {
     : usageError(`"${text}" is not a network`, "Use the name of a private network, none, user or bridge=NAME.");
 }
 
-function portsOf(text: string) {
+export function portsOf(text: string) {
   const ports = parsePublishedPorts(text);
   const excess = excessOfPorts(ports ?? []);
   if (excess !== undefined)

@@ -93,7 +93,7 @@ export function openShell(cluster: Pick<TestCluster, "network">, folder: string,
     let output = "";
     shell.stdout.setEncoding("utf8").on("data", (text: string) => (output += text));
     await unlessAborted(once(shell, "close"), daemonFaultSignal()).finally(() => shell.kill());
-    if (script.includes("blixard apply")) console.log(output);
+    if (script.includes(" up -d")) console.log(output);
     assert.ok(!output.includes(PASSWORD), output);
     return { exitCode: shell.exitCode, output };
   }

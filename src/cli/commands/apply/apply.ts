@@ -56,15 +56,24 @@ export const apply = defineCommand({
     "Roll out a new image": "blixard apply -f shop.toml --restart --replace-root-disk",
     "Apply a folder, and delete what was removed from it": "blixard apply -f shop/ --prune",
   },
-  run: async (context, _arguments, options) => applyFiles(context, await readRequest(context, options), options),
+  async run(context, _arguments, options) {
+    await applyFiles(context, await readRequest(context, options), options);
+  },
 });
 
 export type ApplyOptions = Following &
   Parameters<typeof consentOf>[0] &
   Partial<Pick<ApplyHeader, "replaceRootDisk" | "keepFailed">>;
 
-/** @throws BlixardError with the problems of the files, or with the reason why the apply has failed */
-export async function applyFiles(context: CommandContext, given: FileRequest, options: ApplyOptions): Promise<void> {
+/**
+ * Resolves with the request, to which its sources have added what only they can say.
+ * @throws BlixardError with the problems of the files, or with the reason why the apply has failed
+ */
+export async function applyFiles(
+  context: CommandContext,
+  given: FileRequest,
+  options: ApplyOptions,
+): Promise<FileRequest> {
   const { replaceRootDisk = false, keepFailed = false } = options;
   const restart = options.restart === true || given.impliesRestart === true;
   const header = {
@@ -79,7 +88,10 @@ export async function applyFiles(context: CommandContext, given: FileRequest, op
   await sendDeclaredMounts(context, request.tables);
   const first = await send(context, request, header);
   await context.printer.note(...memoryLines(request.tables, first.plan.changes));
-  if (!lacksImages(first)) return followApply(context, first, options);
+  if (!lacksImages(first)) {
+    await followApply(context, first, options);
+    return request;
+  }
   const { provideMissing } = await import("./provide-images.ts");
   const { tables, done } = await provideMissing(context, request, first.plan);
   const response = await send(context, { ...request, tables }, header);
@@ -91,6 +103,7 @@ export async function applyFiles(context: CommandContext, given: FileRequest, op
     options,
     done,
   );
+  return request;
 }
 
 function lacksImages({ apply: begun, plan }: ApplyResponse): boolean {
@@ -106,10 +119,17 @@ export const prune = defineCommand({
   run: async (context, _arguments, options) => {
     const request = await readRequest(context, { ...options, prune: true });
     const { deleteData, deleteDisks } = options;
-    const header = { ...request.header, deleteData, deleteDisks, pruneAll: true };
-    await followApply(context, await send(context, request, header), { ...options, wait: true });
+    await pruneAll(context, { ...request, header: { ...request.header, deleteData, deleteDisks } }, options.timeout);
   },
 });
+
+/** Deletes what the stack of the request has, as far as its header allows, and waits for that. */
+export async function pruneAll(context: CommandContext, request: FileRequest, timeout?: number): Promise<void> {
+  await followApply(context, await send(context, request, { ...request.header, pruneAll: true }), {
+    timeout,
+    wait: true,
+  });
+}
 
 function withoutPrune({ prune: _prune, ...others }: typeof fileOptions) {
   return others;
@@ -147,6 +167,19 @@ function explainLoss(error: unknown): never {
   throw new BlixardError(code, message, { cause, hint: next });
 }
 
+/** Changes nothing. @throws BlixardError with the problems of the files */
+export async function planFiles(context: CommandContext, given: FileRequest) {
+  const request = await readSources(context, given, "diff");
+  const header = { ...request.header, ...ACCEPTS_ALL };
+  const response = await context.node.client(ApplyService).diff(messagesOf(request, header));
+  const { plan } = response;
+  if (plan === undefined) throw new BlixardError("INTERNAL", "the node's response has no plan");
+  throwProblems(request, plan, "Fix the problems above.");
+  if (plan.changes.some(isMissingImage))
+    await (await import("./provide-images.ts")).checkSources(context, request, plan);
+  return { request, response, plan };
+}
+
 const DIFFERENT = 1;
 
 export const diff = defineCommand({
@@ -161,15 +194,11 @@ export const diff = defineCommand({
   readOnly: true,
   answersWithExitCode: true,
   run: async (context, _arguments, options) => {
-    const { node, printer } = context;
-    const request = await readSources(context, await readRequest(context, { ...options, repeatsNotes: true }), "diff");
-    const header = { ...request.header, ...ACCEPTS_ALL };
-    const response = await node.client(ApplyService).diff(messagesOf(request, header));
-    const { plan } = response;
-    if (plan === undefined) throw new BlixardError("INTERNAL", "the node's response has no plan");
-    throwProblems(request, plan, "Fix the problems above.");
-    if (plan.changes.some(isMissingImage))
-      await (await import("./provide-images.ts")).checkSources(context, request, plan);
+    const { printer } = context;
+    const { request, response, plan } = await planFiles(
+      context,
+      await readRequest(context, { ...options, repeatsNotes: true }),
+    );
     await printer.message(DiffResponseSchema, response, () => [
       ...plan.changes.flatMap((change) => changeLines(change, printer.style)),
       summaryLine(plan.changes, plan.unchanged, "planned"),

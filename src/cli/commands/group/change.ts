@@ -129,7 +129,7 @@ export const groupDelete = defineCommand({
   examples: { "Delete a group": "blixard group delete web --wait" },
   async run(context, { name }, { operationId = "", wait, timeout = VM_TIMEOUT_MS }) {
     const group = await connect(context, groupKind).delete({ name, operationId }, {});
-    if (wait) await waitForMembersToEnd(context, group, timeout);
+    if (wait) await waitForMembersToEnd(context, group, timeout, "deleted");
     await context.printer.outcome(
       GroupSchema,
       group as Group,
@@ -138,11 +138,16 @@ export const groupDelete = defineCommand({
   },
 });
 
-async function waitForMembersToEnd(context: CommandContext, { metadata }: ObjectOf, timeoutMs: number): Promise<void> {
+export async function waitForMembersToEnd(
+  context: CommandContext,
+  { metadata }: ObjectOf,
+  timeoutMs: number,
+  goal: "deleted" | "stopped",
+): Promise<void> {
   const { id, name, project } = metadata;
   await waitFor(context, startLimit(timeoutMs), {
     name: `group ${name}`,
-    goal: "deleted",
+    goal,
     hint: `\`blixard vm list --label group=${name}\` shows the members that are left.`,
     async *read(call) {
       const { vms } = await context.node
@@ -152,7 +157,7 @@ async function waitForMembersToEnd(context: CommandContext, { metadata }: Object
     },
     judge(left: number) {
       const reason = `it still has ${countText(left, "member")}`;
-      return left === 0 ? undefined : { state: "deleting", detail: reason, reason };
+      return left === 0 ? undefined : { state: goal === "deleted" ? "deleting" : "stopping", detail: reason, reason };
     },
   });
 }

@@ -3,7 +3,7 @@ import { existsSync, statSync } from "node:fs";
 import { BlixardError } from "#base/errors.ts";
 import { quoteWordsForShell } from "#base/shell-words.ts";
 import { defineCommand, flag, textOption } from "../../command.ts";
-import { type Copy, copyByAgent } from "../../vm/copy-by-agent.ts";
+import { allLinksOption, type Copy, copyByAgent } from "../../vm/copy-by-agent.ts";
 import { lacksAgent } from "../../vm/vm-exec.ts";
 import { copyOutBySsh } from "../../vm/copy-out-by-ssh.ts";
 import { sendFolder } from "../../vm/copy-folder.ts";
@@ -30,7 +30,7 @@ export const vmCp = defineCommand({
   },
   options: {
     recursive: flag("Has no effect: folders are always copied whole.", { short: "r" }),
-    allLinks: flag("Also copy links that lead out of a folder from the guest. Use it only for guests that you trust."),
+    allLinks: allLinksOption,
     program: textOption("NAME", "Program of a VM with several, whose files are meant (default: main)."),
     ...agentOrSshOptions,
   },

@@ -3,15 +3,10 @@ import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { quoteWordsForShell } from "#base/shell-words.ts";
 import { defineCommand, flag, option, textOption } from "../../command.ts";
 import { vmArgument } from "../../node-options.ts";
-import { reportFailure } from "../../run-command.ts";
 import { usageError } from "../../usage-error.ts";
 import { durationMs, variablesOption } from "../../values.ts";
-import { execInGuest } from "../../vm/vm-exec.ts";
+import { execInGuest, exitCodeOfExec } from "../../vm/vm-exec.ts";
 import { agentOrSshOptions, connectSshTo, refuseProgramWithSsh } from "../../vm/vm-ssh.ts";
-
-/** These are the exit codes of timeout(1) and of ssh, because commands use the small numbers themselves. */
-const TIMED_OUT = 124;
-const CONNECTION_LOST = 255;
 
 export const vmExec = defineCommand({
   summary: "Runs a command in a VM.",
@@ -48,11 +43,7 @@ export const vmExec = defineCommand({
         ...(timeout ? { timeout: durationFromMs(timeout) } : {}),
       };
       const outcome = await execInGuest(context, vm, wanted, tty);
-      if (outcome.kind === "exited") return outcome.code;
-      if (outcome.kind === "failed") {
-        const exitCode = outcome.error.code === "DEADLINE_EXCEEDED" ? TIMED_OUT : CONNECTION_LOST;
-        return reportFailure(outcome.error, "table", context.io, exitCode);
-      }
+      if (outcome.kind !== "no-agent") return exitCodeOfExec(outcome, context.io);
     }
     refuseProgramWithSsh(program);
     const pairs = Object.entries(env).map(([name, value]) => `${name}=${value}`);

@@ -130,7 +130,7 @@ function shownPath(path: string): string {
 
 type Services = readonly (readonly [string, Value])[];
 
-function mapServices(root: Value, change: (services: Services, sectionName: string) => Services): Value {
+export function mapServices(root: Value, change: (services: Services, sectionName: string) => Services): Value {
   const entries = new Map(root.entries);
   for (const name of SECTIONS_WITH_SERVICES) {
     const services = valueAt(root, name);

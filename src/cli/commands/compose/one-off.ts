@@ -1,0 +1,123 @@
+/**
+ * The VM of `compose run`. Its own program only waits, and the command runs beside it. So the command has a terminal, an
+ * input and two outputs, which the program of a VM lacks.
+ *
+ * The VM has a short lifetime, which the command extends while it runs. If the command is killed, the cluster deletes the VM.
+ */
+import { setTimeout as delay } from "node:timers/promises";
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
+import { GuestService } from "#gen/api/blixard/v1/guest_pb.ts";
+import { type Vm, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { BlixardError } from "#base/errors.ts";
+import { succeeds } from "#base/waiting.ts";
+import { DATA_LABEL, RUN_LABEL, SERVICE_LABEL } from "#model/compose-labels.ts";
+import { fromRpcError } from "#wire/rpc-error.ts";
+import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
+import { requireVm } from "../../client/read-vm-states.ts";
+import type { CommandContext } from "../../context.ts";
+import { sendMounts } from "../../vm/send-mounts.ts";
+import { mergeVmDrafts, type VmDraft } from "../../vm/vm-draft.ts";
+import { waitForVm } from "../../vm/wait-for-vm.ts";
+import { startLimit, VM_TIMEOUT_MS } from "../../wait.ts";
+import type { GuestPlace } from "./guest-command.ts";
+import { afterInterrupt, type OpenStack } from "./open-stack.ts";
+
+/** Every program of a container image has it, also if the image has no shell: see images/demo/roots. */
+const BUSYBOX = "/run/blixard/busybox";
+/** It outlasts an election, and the restart of a server. */
+const LEASE_MS = 120_000;
+const RENEWAL_INTERVAL_MS = 20_000;
+
+/** Without a ready command, the check of the image would wait for the server that does not start here. */
+const WAITING = { entrypoint: [BUSYBOX, "sleep", "inf"], command: [], readyCommand: "true", startAfter: [] };
+const OWN_SETTINGS: VmDraft = { ...WAITING, restartPolicy: "never", rootDisk: "ephemeral", lifetimeMs: LEASE_MS };
+
+/**
+ * Resolves with the result of `use`, when the VM has given its volumes and its network back.
+ * @param options override the settings of the service
+ */
+export async function withOneOff<T>(
+  { context, name: stack }: OpenStack,
+  { name, service, options }: { readonly name: string; readonly service: VmDraft; readonly options: VmDraft },
+  use: (vm: string) => Promise<T>,
+): Promise<T> {
+  const { io, node } = context;
+  io.interruptOnHangup();
+  const labels = { ...options.labels, [RUN_LABEL]: stack };
+  const spec = mergeVmDrafts({ ...options, ...OWN_SETTINGS, labels }, withoutServing(service));
+  await sendMounts(context, spec.files);
+  const startMs = performance.now();
+  const vm = requireVm(await node.client(VmService).createVm({ name, spec: vmSpecToMessage(spec) }));
+  const ended = new AbortController();
+  const renewals = succeeds(renew(context, vm, startMs, ended.signal));
+  try {
+    await waitForVm(context, startLimit(VM_TIMEOUT_MS), "running", vm);
+    return await use(vm.id);
+  } finally {
+    ended.abort();
+    await renewals;
+    await afterInterrupt(context, (lasting) => remove(lasting, vm)).catch((error: unknown) =>
+      context.printer.warn(`${name} was not deleted, and expires within two minutes: ${fromRpcError(error).message}`),
+    );
+  }
+}
+
+/** With these two labels, the VM would get the requests and the backups of its service. Others admit it to the networks. */
+function withoutServing({ labels = {}, hostname: _hostname, protect: _protect, ...others }: VmDraft): VmDraft {
+  const kept = Object.entries(labels).filter(([key]) => key !== SERVICE_LABEL && key !== DATA_LABEL);
+  const withoutChecks = Object.entries(others).filter(([field]) => !/^(?:ready|live)[A-Z]/.test(field));
+  // The services that share the VM keep their roots, because the command may be for one of them.
+  const programs = others.programs?.map((program) => ({ ...program, ...WAITING, liveCommand: "" }));
+  return { ...Object.fromEntries(withoutChecks), labels: Object.fromEntries(kept), programs };
+}
+
+async function renew({ node }: CommandContext, { id }: Vm, startMs: number, signal: AbortSignal): Promise<never> {
+  for (;;) {
+    await delay(RENEWAL_INTERVAL_MS, undefined, { signal });
+    const lifetime = durationFromMs(Math.ceil(performance.now() - startMs) + LEASE_MS);
+    // The lease has room for several failures in a row.
+    await succeeds(node.client(VmService).updateVm({ vm: id, spec: { lifetime } }, { signal }));
+  }
+}
+
+/** Deletes the VMs of commands that were killed, or still run. They would keep the network and the volumes of the stack. */
+export async function removeOneOffs({ context, name }: OpenStack): Promise<void> {
+  const { vms } = await context.node.client(VmService).listVms({ filter: { labels: { [RUN_LABEL]: name } } });
+  for (const vm of vms) {
+    await remove(context, vm);
+    await context.printer.note(`VM ${vm.name} of \`compose run\` is deleted.`);
+  }
+}
+
+async function remove(context: CommandContext, { id, spec }: Vm): Promise<void> {
+  // A guest that is forced to stop would lose what it has not yet written to its volumes.
+  const hasVolumes = (spec?.volumes.length ?? 0) > 0;
+  const vm = requireVm(await context.node.client(VmService).deleteVm({ vm: id, force: !hasVolumes, purge: true }));
+  await waitForVm(context, startLimit(VM_TIMEOUT_MS), "deleted", vm);
+}
+
+/** src/image/convert/container-program.ts writes that script. Its function calls `enter` with the words of the program. */
+const PRINT_PROGRAM = String.raw`enter() { printf '%s\0' "$@"; }; . /.blixard/program; image_program "$@"`;
+
+/** Returns the image's ENTRYPOINT, followed by the command, or else by its CMD. Only the guest knows those of a stored image. */
+export async function withImageEntrypoint(
+  { node }: CommandContext,
+  { vm, program }: GuestPlace,
+  command: readonly string[],
+): Promise<readonly string[]> {
+  // The words of the command do not pass through the shell, so one word stands for them.
+  const placeholder = command.slice(0, 1).map(() => "command");
+  const words = [BUSYBOX, "sh", "-c", PRINT_PROGRAM, "sh", ...placeholder];
+  const { exit, stdout } = await node
+    .client(GuestService)
+    .runCommand({ vm, command: { arguments: words, user: "0", program } });
+  if (exit?.code !== 0)
+    throw new BlixardError("IMAGE_INVALID", "the image has no ENTRYPOINT or CMD", {
+      hint: "Write a command after the service.",
+    });
+  const printed = Buffer.from(stdout)
+    .toString()
+    .split("\0")
+    .slice(0, -1 - placeholder.length);
+  return [...printed, ...command];
+}
