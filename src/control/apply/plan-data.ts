@@ -79,7 +79,7 @@ const NAMED_CHANGES = 3;
 
 export function planData(planning: Planning, facts: DataFacts, attempt: Attempt): DataPlan {
   const { staying, undeclared, positions, isRollback = false, retired } = facts;
-  const others = isRollback ? findRemainingJobs(planning, staying) : [];
+  const others = findBystanders(planning.view, [...staying, ...undeclared]);
   const before = [...staying, ...undeclared, ...others].flatMap((object) => programsNow(planning.view, object));
   const planned = staying.flatMap((each) => (retired?.has(pathOf(each)) ? [] : programsPlanned(planning, each)));
   const { programs: after, renamed } = followRenames(planning, before, planned);
@@ -112,13 +112,25 @@ export function planData(planning: Planning, facts: DataFacts, attempt: Attempt)
   };
 }
 
-/** A rollback keeps a new job that has run. Its service may return to the VM in which it was a program. */
-function findRemainingJobs({ view, isInApply }: Planning, staying: readonly Transition[]): readonly ObjectName[] {
-  return [...new Set(staying.map(({ project }) => project))]
-    .flatMap((project) => [...view.objects(jobKind, { project })])
-    .filter(({ metadata }) => metadata.labels[SERVICE_LABEL] !== undefined)
-    .map((job) => nameOf(jobKind, job))
-    .filter((job) => !isInApply(job));
+/**
+ * A service may come from a VM or a job that the apply leaves alone: a skipped one, or a job that a rollback keeps because
+ * it has run. A group of a Compose file has no volumes.
+ */
+function findBystanders(view: StoreView, involved: readonly ObjectName[]): readonly ObjectName[] {
+  const paths = new Set(involved.map(pathOf));
+  const hasData = ({ volumes = [] }: { readonly volumes?: readonly string[] } = {}): boolean => volumes.length > 0;
+  return [...new Set(involved.map(({ project }) => project))]
+    .flatMap((project) => [
+      ...view
+        .vmsByName(project)
+        .filter(({ intent }) => intent.spec.labels[SERVICE_LABEL] === intent.name && hasData(intent.spec))
+        .map(({ intent: { name } }) => ({ kind: "vm", project, name })),
+      ...view
+        .objects(jobKind, { project })
+        .filter(({ metadata, spec }) => metadata.labels[SERVICE_LABEL] === metadata.name && hasData(spec.vm))
+        .map((job) => nameOf(jobKind, job)),
+    ])
+    .filter((object) => !paths.has(pathOf(object)));
 }
 
 /** A search and replace in a Compose file renames a service together with its volume. */

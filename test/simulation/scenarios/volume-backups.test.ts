@@ -203,7 +203,7 @@ scenario("an apply swaps a restored volume for the declared one only with a flag
   const { restore, finish, apply } = await withDatabase(scene);
   await scene.change("delete", "db");
   await finish(await restore({ volumeNames: { pgdata: "good" } }));
-  assert.match((await apply()).problems[0]?.message ?? "", /would get volume pgdata in place of good/);
+  assert.match((await apply()).problems[0]?.message ?? "", /would get volume pgdata in place of volume good/);
   await apply({ swapVolumes: true });
   assert.deepEqual((await scene.vm("db")).spec.volumes, ["pgdata"]);
 });

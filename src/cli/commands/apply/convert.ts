@@ -10,7 +10,7 @@ const WITHOUT_IMAGES =
 export const convert = defineCommand({
   summary: "Prints the TOML that a Compose file stands for.",
   description:
-    "It needs no cluster, no registry and no builder. `apply` and `diff` read Compose files themselves, and make the same objects. Paths in the output begin in the folder of the first file, so save it there. Variables from .env and from the shell stay references. Notes go to the standard error.",
+    "It needs no cluster, no registry and no builder. `apply` and `diff` read Compose files themselves, and make the same objects, except that volumes which exist keep their names. Paths in the output begin in the folder of the first file, so save it there. Variables from .env and from the shell stay references. Notes go to the standard error.",
   options: {
     file: repeated(
       "PATH",
