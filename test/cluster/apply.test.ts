@@ -10,7 +10,7 @@ test("a template in a file is saved from a real guest, and an export names its s
   const text = `[[image]]\nname = "demo"\n\n[[template]]\nname = "ready"\nimage = "demo"\nmemory = "128MiB"\n\n${vmTable("job", 'template = "ready"')}`;
   const { apply } = applyAt(node);
   const { stdout, stderr } = await apply(text, "--wait");
-  assert.match(stdout, /^\+ image demo\n\+ template ready\n\+ vm job\n/, stderr);
+  assert.match(stdout, /^\+ template ready\n\+ image demo\n\+ vm job\n/, stderr);
   assert.equal((await node.cli(["export"])).stdout, text);
   assert.match((await apply(text)).stdout, /3 unchanged/);
   assert.match(

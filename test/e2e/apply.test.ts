@@ -15,7 +15,7 @@ import { waitFor } from "#test/support/wait-for.ts";
 
 // Most of their time passes while the leader watches a restarted VM.
 describe("with simulated guests", { concurrency: true }, () => {
-  test("a new image is rolled out one VM at a time, and the old one is pruned last", async () => {
+  test("a new image is rolled out one VM at a time, and the pruned one stays while it is needed", async () => {
     await using node = await TestNode.start({ toml: SIMULATED_NODE });
     const { apply, list } = applyAt(node);
     for (const [index, name] of ["v1", "v2"].entries())
@@ -27,10 +27,7 @@ describe("with simulated guests", { concurrency: true }, () => {
     assert.deepEqual(new Set((await list()).map(({ status }) => status.state)), new Set(["VM_STATE_RUNNING"]));
 
     const pending = await apply(service("v2", 2), "--prune", "--wait", "--keep-failed");
-    assert.match(
-      pending.stdout,
-      /^- vm web-3$.*pending until the next start of web-1, web-2.*image v1 is still in use/ms,
-    );
+    assert.match(pending.stdout, /^- vm web-3$.*^- image v1$.*pending until the next start of web-1, web-2/ms);
     assert.deepEqual(
       (await list()).map(({ spec }) => spec.image),
       ["v1", "v1"],
@@ -39,7 +36,7 @@ describe("with simulated guests", { concurrency: true }, () => {
     const rolled = await apply(service("v2", 2), "--restart", "--prune");
     assert.match(
       rolled.stdout,
-      /^~ vm web-1 stops\n~ vm web-1 restarts\n~ vm web-2 stops\n~ vm web-2 restarts\n.*image v1 is deleted in 5m/s,
+      /^~ vm web-1 stops\n~ vm web-1 restarts\n~ vm web-2 stops\n~ vm web-2 restarts\n/,
       rolled.stderr,
     );
     assert.match((await node.cli(["explain", "vm", "web-1"])).stdout, /owner \(shop\.toml\) +started web-1/);
