@@ -11,7 +11,7 @@ test("a group comes after its image, and diff says which changes start a release
   const file = (...lines: string[]) =>
     `${groupTable("web", 'image = "tiny"', 'network = "shop"', ...lines)}[[image]]\nname = "tiny"\nkernel = "vmlinux"\n[[network]]\nname = "shop"`;
   const first = await scene.apply(file("count = 2"));
-  assert.match(first.output, /^\+ image tiny\n\+ network shop\n\+ group web\n/, first.errors);
+  assert.match(first.output, /^\+ network shop\n\+ image tiny\n\+ group web\n/, first.errors);
   for (const same of [file("count = 2"), await scene.succeed("export")])
     assert.equal((await scene.diff(same)).exitCode, 0);
   assert.doesNotMatch((await scene.diff(file("count = 3", "cpu_limit = 0.5"))).output, /release/);
@@ -28,10 +28,7 @@ test("a group comes after its image, and diff says which changes start a release
     (await scene.diff(groupTable("web", 'image = "tiny"'), "--prune")).errors,
     /--prune would delete image tiny/,
   );
-  assert.match(
-    (await scene.apply(vmTable("other"), "--prune")).output,
-    /- group web\n- network shop\n.*image tiny is deleted in 5m/s,
-  );
+  assert.match((await scene.apply(vmTable("other"), "--prune")).output, /- group web\n- image tiny\n- network shop\n/);
 });
 
 test("the problems of a group have the line of their key", async (t) => {
