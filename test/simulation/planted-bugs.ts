@@ -146,21 +146,21 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     right: "[...before.mounts, ...after.mounts]",
     wrong: "[...before.mounts]",
     mix: "edits",
-    seed: 1,
+    seed: 144,
   },
   "unasked-swap": {
     file: "control/apply/plan-data.ts",
     right: "isRollback && !splitsData(planning.view, change)",
     wrong: "isRollback",
     mix: "edits",
-    seed: 1,
+    seed: 57,
   },
   "forgotten-rename": {
     file: "cli/compose/translate/volume-names.ts",
     right: "serviceOf(wish)?.exists === true",
     wrong: "true",
     mix: "edits",
-    seed: 1,
+    seed: 5,
   },
 };
 
