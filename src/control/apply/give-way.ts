@@ -13,6 +13,9 @@ import { publishedPortsOf } from "#model/vm/vm-network.ts";
 import { planSettings } from "../vm/plan-vm-update.ts";
 import { type Need, type Planning, stepFor, type DeclaredObject, type Transition, type Preemption } from "./steps.ts";
 import { SERVICE_LABEL } from "#model/compose-labels.ts";
+import { hasSameContent } from "#base/same-content.ts";
+import { FOREIGN_VOLUMES } from "#model/vm/program-data.ts";
+import type { VmProgram } from "#model/vm/vm-programs.ts";
 
 /** A guest may have the VM's present settings. */
 export function hasGuest(vm: Vm): boolean {
@@ -107,7 +110,9 @@ export function preemptionsOfVm(
       const losesCopy = copied.length > 0 && !copied.some((each) => intent.volumes?.some((had) => had.id === each.id));
       // A guest that keeps a volume must not run without it in between.
       const getsOneBack = next.volumes?.some((each) => removedVolumes.includes(each.name)) === true;
-      return (losesCopy || getsOneBack) && !isWritten && hasGuest(vm)
+      // A further program can give a volume up only with its settings, which change at a start.
+      const changesPrograms = !hasSameContent(before.programs, kept.programs);
+      return (losesCopy || getsOneBack || changesPrograms) && !isWritten && hasGuest(vm)
         ? byStopping()
         : byDetaching(need.value, isWritten);
     }
@@ -118,11 +123,13 @@ export function preemptionsOfVm(
 
 /** Returns the settings without all that the next ones lack. They need no claim, no quota and no right of their own. */
 function keptSpec(before: VmSpec, next: VmSpec): VmSpec {
+  const volumes = before.volumes.filter((text) => next.volumes.includes(text));
   const spec = {
     ...before,
     vcpus: Math.min(before.vcpus, next.vcpus),
     memoryBytes: Math.min(before.memoryBytes, next.memoryBytes),
-    volumes: before.volumes.filter((text) => next.volumes.includes(text)),
+    volumes,
+    programs: programsWithin({ ...before, volumes }),
   };
   if (!differingFields(before, next).includes("network")) return spec;
   if (before.network.kind !== "user") return { ...spec, readyPort: 0, network: { kind: "none" } };
@@ -131,4 +138,17 @@ function keptSpec(before: VmSpec, next: VmSpec): VmSpec {
     wanted.some((port) => port.hostAddress === hostAddress && port.hostPort === hostPort && port.protocol === protocol),
   );
   return { ...spec, readyPort: 0, network: { ...before.network, ports } };
+}
+
+/** Takes from each program what its VM no longer has. */
+function programsWithin({ programs, disks, volumes }: VmSpec): readonly VmProgram[] {
+  const names = [...disks, ...volumes.map(splitVolume)].flatMap(({ name, path }) => (path === undefined ? [] : name));
+  // A program with an empty list would mount them all.
+  const placeholder = names.slice(0, 1).map((name) => `${name}:${FOREIGN_VOLUMES}/${name}`);
+  return programs.map((program) => {
+    const own = program.volumes.filter((text) => names.includes(splitVolume(text).name));
+    return own.length === program.volumes.length
+      ? program
+      : { ...program, volumes: own.length > 0 ? own : placeholder };
+  });
 }

@@ -161,7 +161,9 @@ function findObject(view: StoreView, { kind: kindName, project, name }: ObjectNa
 function programsNow(view: StoreView, object: ObjectName): readonly Program[] {
   const intent = object.kind === "vm" ? view.findVm(object.name, object.project)?.intent : undefined;
   if (intent !== undefined) {
-    const { spec } = wantedSettings(intent);
+    // An apply has stopped it, and may have taken some of its volumes for a moment. No program has seen that state.
+    const { spec } =
+      (intent.release?.state === "waiting" ? intent.release.earlier : undefined) ?? wantedSettings(intent);
     return isBeingDeleted(intent) ? [] : programsOf(object, spec, spec.labels, intent.appliedFrom);
   }
   const found = findObject(view, object);

@@ -65,6 +65,15 @@ scenario("a further program keeps its data, also if its VM keeps both volumes", 
   assert.match(await refusalOf(file("b:/db")), /^program worker of VM db would get volume b in place of volume a/);
 });
 
+scenario("a further program moves to a VM of its own, and takes its volume along", ONE, async (scene) => {
+  const { apply } = await startFiles(scene);
+  await apply(`${volumes("a", "b")}${mounting("vm", ["a:/a", "b:/b"])}programs.worker = { volumes = ["b:/db"] }\n`);
+  const worker = table("vm", "worker", { image: "app", volumes: ["b:/db"] });
+  await apply(volumes("a", "b") + worker + mounting("vm", ["a:/a", "c:/c"]) + volumes("c"), { leaveData: ["b"] });
+  await scene.expectVm("worker", { state: "running", spec: { volumes: ["b:/db"] } });
+  assert.notEqual(scene.foundOn("b"), EMPTY);
+});
+
 scenario("a prune keeps a volume with data, and deletes only those that the user names", ONE, async (scene) => {
   const { apply, call } = await startFiles(scene);
   const file = volumes("a", "b", "unused") + mounting("vm", ["a:/a", "b:/b"]) + web();
