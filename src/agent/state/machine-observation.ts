@@ -212,7 +212,9 @@ export function machineBlocked(observed: VmObservation, fault: DiskFault, timeMs
   const what =
     fault.reason === "disk_full"
       ? `the host has no space left for disk ${fault.disk}; the guest continues by itself when there is room`
-      : `the host cannot ${fault.isRead === true ? "read" : "write"} disk ${fault.disk} (${fault.message}); the guest continues by itself when it can`;
+      : fault.isRead === true
+        ? `the host cannot read disk ${fault.disk} (${fault.message}); the guest has got the error, and continues in a moment`
+        : `the host cannot write disk ${fault.disk} (${fault.message}); the guest continues by itself when it can`;
   return enterState(blocked, "paused", fault.reason, what, timeMs);
 }
 

@@ -3,12 +3,8 @@ import type { DiskFault } from "#runtime/runtime.ts";
 import { isDiskNode } from "#runtime/qemu/plan/disk-arguments.ts";
 import type { QmpReply } from "#runtime/qemu/monitor/qmp-query.ts";
 
-/** Parses QEMU's event BLOCK_IO_ERROR. Undefined if the guest got the error and keeps running. */
-export function parseDiskFault(
-  data: Readonly<Record<string, unknown>>,
-  names: readonly string[],
-): DiskFault | undefined {
-  if (data["action"] !== "stop") return undefined;
+/** Parses QEMU's event BLOCK_IO_ERROR. */
+export function parseDiskFault(data: Readonly<Record<string, unknown>>, names: readonly string[]): DiskFault {
   const message = typeof data["reason"] === "string" ? data["reason"].slice(0, 200) : "unknown error";
   return {
     // QEMU reports an exceeded quota only by its message.

@@ -69,6 +69,7 @@ function createGuest() {
       disk = state;
       if (isRunning) write();
     },
+    failRead: () => emit("BLOCK_IO_ERROR", { action: "report", operation: "read", "node-name": "disk0" }),
     /** The guest cannot run until the returned function is called. */
     delayRunning(): () => void {
       const { promise, resolve } = Promise.withResolvers<void>();
@@ -249,4 +250,29 @@ test("a guest whose memory is saved stays halted after a change of its snapshots
   await pause.halt(() => enter("postmigrate"));
   await pause.whileHalted(async () => undefined);
   assert.equal(isRunning(), false);
+});
+
+describe("a guest that reads a bad sector", () => {
+  test("is halted once, so that a copy can take over, and then runs on although the sector stays bad", async () => {
+    const guest = createGuest();
+    guest.failRead();
+    await guest.clock.advance(2_000);
+    assert.deepEqual([guest.isRunning(), guest.reported], [false, ["paused: disk_error"]]);
+    await guest.clock.advance(1_100);
+    for (let second = 0; second < 60; second++) {
+      guest.failRead();
+      await guest.clock.advance(1_000);
+      assert.ok(guest.isRunning());
+    }
+    assert.deepEqual(guest.reported, ["paused: disk_error", "resumed"]);
+  });
+
+  test("stays halted if its writes fail too", async () => {
+    const guest = createGuest();
+    guest.failRead();
+    await guest.clock.advance(0);
+    guest.setDisk("broken");
+    await guest.clock.advance(60_000);
+    assert.deepEqual([guest.isRunning(), guest.reported], [false, ["paused: disk_error", "paused: disk_error"]]);
+  });
 });

@@ -2,9 +2,12 @@
  * Halts the processors of a guest and lets them run again: when a user pauses it, while it is saved, and when one of its
  * disks fails. `pause-state.ts` decides what that means.
  *
- * After a failed write, flush or read of the host, QEMU halts the guest. It repeats the request when the guest resumes,
+ * After a failed write or flush of the host, QEMU halts the guest. It repeats the request when the guest resumes,
  * so nothing is lost. The guest resumes automatically when the disk works again, and is only reported as running if it
  * is not halted again. A guest that received the error instead would mount its file systems read-only.
+ *
+ * A guest does get the error of a failed read, because a bad sector never heals, and the guest may not need it. The guest
+ * is then halted here for a few seconds. That reports the fault, and lets a copy take over before the error spreads.
  *
  * A guest that KVM cannot continue has crashed. A guest that suspends itself is woken, because its VM should run.
  */
@@ -12,7 +15,7 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { atMost, backoffMs, pause, succeeds } from "#base/waiting.ts";
-import type { MachineEvent } from "../../runtime.ts";
+import type { DiskFault, MachineEvent } from "../../runtime.ts";
 import { findDiskFault, parseDiskFault } from "#disks/qemu/disk-fault.ts";
 import type { Execute, QmpEvent } from "../monitor/qmp-client.ts";
 import { type GuestActivity, readActivity } from "../monitor/run-state.ts";
@@ -76,6 +79,8 @@ type PauseDriver = ReturnType<typeof createPauseDriver>;
 const RETRY = { initialMs: 1_000, maximumMs: 30_000 };
 // QEMU repeats failed writes at once, so a persistent error shows within this time.
 const PROOF_MS = 500;
+/** A guest that no copy takes over may read its bad sector again and again, and must still serve. */
+const AFTER_FAILED_READ = { haltMs: 3_000, intervalMs: 10 * 60_000 };
 
 export function createGuestPause(options: GuestPauseOptions): GuestPause {
   const { vmId, tasks, clock, execute, onRunning } = options;
@@ -88,6 +93,14 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
   let isPausing = false;
   /** QEMU resumes a guest by itself when a migration fails. Its last event can be newer than its answer to a query. */
   let hasResumed = false;
+  let nextReadHaltAtMs = -Infinity;
+
+  function onReadFailed(fault: DiskFault): void {
+    if (clock.monotonicMs() < nextReadHaltAtMs || state().phase.kind !== "running" || saving() !== undefined) return;
+    nextReadHaltAtMs = clock.monotonicMs() + AFTER_FAILED_READ.intervalMs;
+    if (state().fault === undefined) dispatch({ kind: "disk_failed", fault });
+    tasks.run(task, () => inTurn(async () => void (await succeeds(execute("stop")))));
+  }
 
   /** The event does not say why the guest was halted, so QEMU is asked. A halt without a known cause waits for that. */
   async function onHalted(): Promise<void> {
@@ -104,8 +117,11 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
       return state().phase.kind !== "running" || saving() !== undefined;
     },
     onEvent({ name, data }) {
-      const fault = name === "BLOCK_IO_ERROR" ? parseDiskFault(data, options.disks) : undefined;
-      if (fault !== undefined) dispatch({ kind: "disk_failed", fault });
+      if (name === "BLOCK_IO_ERROR") {
+        const fault = parseDiskFault(data, options.disks);
+        if (data["action"] === "stop") dispatch({ kind: "disk_failed", fault });
+        else onReadFailed(fault);
+      }
       if (name === "STOP" || name === "RESUME") hasResumed = name === "RESUME";
       if (name === "STOP") tasks.run(task, onHalted);
       if (name === "SUSPEND") tasks.run(task, () => execute("system_wakeup"));
@@ -278,8 +294,9 @@ function createPauseDriver(options: GuestPauseOptions) {
   /** Ends when the guest runs again, or when the signal is aborted. */
   async function retry(signal: AbortSignal): Promise<void> {
     for (let failures = 0; state.phase.kind === "blocked";) {
-      const isFull = state.phase.fault.reason === "disk_full";
-      if (!(await pause(clock, backoffMs(failures, RETRY), signal))) return;
+      const { reason, isRead = false } = state.phase.fault;
+      const isFull = reason === "disk_full";
+      if (!(await pause(clock, isRead ? AFTER_FAILED_READ.haltMs : backoffMs(failures, RETRY), signal))) return;
       if ((isFull && !(await options.hasRoom())) || signal.aborted) continue;
       const isAccepted = await succeeds(run());
       if (!(await pause(clock, PROOF_MS, signal))) return;

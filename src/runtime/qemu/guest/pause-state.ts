@@ -61,13 +61,17 @@ export function stepPause(state: PauseState, event: PauseEvent): PauseStep {
       if (fault === undefined) {
         return event.isAccepted ? enter(state, { kind: "running" }, { kind: "report_resumed" }) : { state };
       }
-      if (fault.reason === phase.fault.reason && fault.disk === phase.fault.disk) return { state };
+      if (isSameFault(fault, phase.fault)) return { state };
       return enter(state, { kind: "blocked", fault }, { kind: "report_paused", fault });
     case "retries_cancelled":
       return enter({ ...state, fault: undefined }, phase.kind === "blocked" ? { kind: "paused" } : phase);
     case "saving":
       return { state: { ...state, expectsHalt: event.expectsHalt } };
   }
+}
+
+function isSameFault(left: DiskFault, right: DiskFault): boolean {
+  return left.reason === right.reason && left.disk === right.disk && left.isRead === right.isRead;
 }
 
 function enter(state: PauseState, phase: PauseState["phase"], ...effects: readonly PauseEffect[]): PauseStep {

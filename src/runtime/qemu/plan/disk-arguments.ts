@@ -42,7 +42,7 @@ export function planVolumeDevice(
   const address = { bus: `${SCSI_CONTROLLER}.0`, "scsi-id": slot, lun: 0 };
   return {
     node: blockNode(plan, { name, fileName, format: "qcow2", base: undefined }, id),
-    device: { driver: "scsi-hd", id, drive: id, ...address, serial: name, werror: "stop", rerror: "stop" },
+    device: { driver: "scsi-hd", id, drive: id, ...address, serial: name, werror: "stop" },
   };
 }
 
@@ -70,16 +70,15 @@ export function rootDiskArguments(plan: QemuPlan, disk: QemuDisk): string[] {
     "-blockdev",
     JSON.stringify(node),
     "-device",
-    // After a failed request, the guest is halted until the request can be repeated; see disk-fault.ts.
-    `virtio-blk-pci,drive=${ROOT_NODE},id=${ROOT_NODE},serial=${disk.name},werror=stop,rerror=stop${boot}`,
+    // After a failed write, the guest is halted until the write can be repeated; see guest-pause.ts.
+    `virtio-blk-pci,drive=${ROOT_NODE},id=${ROOT_NODE},serial=${disk.name},werror=stop${boot}`,
   ];
 }
 
 export function programDiskArguments(disk: DiskBase, index: number): string[] {
   const name = programDiskName(index);
   const node = { ...baseNode(disk, disk.path), "node-name": name };
-  const device = `virtio-blk-pci,drive=${name},id=${name},serial=${name},rerror=stop`;
-  return ["-blockdev", JSON.stringify(node), "-device", device];
+  return ["-blockdev", JSON.stringify(node), "-device", `virtio-blk-pci,drive=${name},id=${name},serial=${name}`];
 }
 
 /** Volumes come and go, so their nodes have their names. */

@@ -136,7 +136,7 @@ describe("QEMU's command line", () => {
     const devices = valuesOf(planQemuArguments({ ...plan, kernel: undefined, disks }), "-device");
     assert.deepEqual(
       devices.filter((device) => device.includes("bootindex")),
-      ["virtio-blk-pci,drive=disk0,id=disk0,serial=root,werror=stop,rerror=stop,bootindex=0"],
+      ["virtio-blk-pci,drive=disk0,id=disk0,serial=root,werror=stop,bootindex=0"],
     );
   });
 });
