@@ -156,6 +156,8 @@ export interface Runtime {
   checkDisks(vmId: string, disks: readonly string[]): Promise<string | undefined>;
   /** Writes a little to the drive that has the disks, and syncs it. Resolves with the error, and not while it hangs. */
   probeDrive(): Promise<DriveError | undefined>;
+  /** Returns how many writes that drive has completed, or always 0 if the host does not say. It never waits. */
+  countDriveWrites(): number;
   /** Works like `MachineDiskCopy.atRest`, also for a guest that an earlier daemon has seen end. */
   readCopyAtRest(vmId: string): Promise<CopyAtRest | undefined>;
   readonly diskSets: DiskSets;

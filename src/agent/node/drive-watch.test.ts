@@ -10,14 +10,15 @@ const IO_ERROR = { reason: "disk_error", message: "Input/output error" } as cons
 function startWatch(context: TestContext) {
   const clock = createManualClock();
   const stopped = new AbortController();
-  const drive = Object.assign(new Drive(), { delayMs: 0 });
+  const drive = Object.assign(new Drive(), { delayMs: 0, isBusy: false });
   const probeDrive = async () => {
     await clock.delay(drive.delayMs);
     await drive.awaitTurn(clock, stopped.signal);
     return drive.writeError;
   };
+  const countDriveWrites = (): number => (drive.isBusy ? Math.floor(clock.monotonicMs() / 10) : 0);
   const options = { clock, telemetry: createMemoryTelemetry(), stopped: stopped.signal, onChange() {} };
-  const watch = createDriveWatch({ ...options, runtime: { probeDrive } });
+  const watch = createDriveWatch({ ...options, runtime: { probeDrive, countDriveWrites } });
   watch.start();
   context.after(() => stopped.abort());
   const kindAfter = (seconds: number) => clock.advance(seconds * 1000).then(() => watch.fault?.kind);
@@ -58,6 +59,23 @@ test("a drive on which each write takes three seconds is slow", async (context) 
   drive.delayMs = 3000;
   assert.equal(await kindAfter(8), undefined);
   assert.equal(await kindAfter(8), "slow");
+});
+
+test("a drive that is busy with other writes is well, although each probe takes half a minute", async (context) => {
+  const { drive, kindAfter } = startWatch(context);
+  Object.assign(drive, { delayMs: 30_000, isBusy: true });
+  for (let step = 0; step < 30; step++) assert.equal(await kindAfter(5), undefined);
+});
+
+test("a busy drive hangs when it stops completing writes, or when a probe takes two minutes", async (context) => {
+  const [stopping, endless] = [startWatch(context), startWatch(context)];
+  for (const { drive, kindAfter } of [stopping, endless]) {
+    Object.assign(drive, { state: "hanging", isBusy: true });
+    assert.equal(await kindAfter(60), undefined);
+  }
+  stopping.drive.isBusy = false;
+  assert.equal(await stopping.kindAfter(12), "hanging");
+  assert.equal(await endless.kindAfter(62), "hanging");
 });
 
 test("the error of one guest makes the drive only suspect, until a minute after that guest is gone", async (context) => {

@@ -6,7 +6,13 @@
 import type { Clock } from "#base/clock.ts";
 import { hasSameContent } from "#base/same-content.ts";
 import { atMost, unlessAborted } from "#base/waiting.ts";
-import { describeDriveFault, type DriveFault, HANG_SECONDS } from "#model/cluster/drive-fault.ts";
+import {
+  afterOneSecond,
+  beginProbeWait,
+  describeDriveFault,
+  type DriveFault,
+  isHanging,
+} from "#model/cluster/drive-fault.ts";
 import type { DriveError, Runtime } from "#runtime/runtime.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { faultOf, guestFailed, probeEnded, probeHangs, wellDrive } from "./judge-drive.ts";
@@ -24,7 +30,7 @@ export interface DriveWatch {
 }
 
 interface DriveWatchOptions {
-  readonly runtime: Pick<Runtime, "probeDrive">;
+  readonly runtime: Pick<Runtime, "probeDrive" | "countDriveWrites">;
   readonly clock: Clock;
   readonly telemetry: Pick<Telemetry, "tasks" | "logger">;
   readonly stopped: AbortSignal;
@@ -58,16 +64,18 @@ export function createDriveWatch({ runtime, clock, telemetry, stopped, onChange 
   async function watch(signal: AbortSignal): Promise<number> {
     const ending = unlessAborted(probe(), signal).then((error) => ({ error }));
     // The seconds are counted one by one, so the time in which this process stands still counts as a single one.
-    for (let seconds = 0; ; seconds++) {
-      if (seconds >= HANG_SECONDS) {
+    for (let wait = beginProbeWait(runtime.countDriveWrites()); ;) {
+      if (isHanging(wait)) {
         record = probeHangs(record, clock.monotonicMs());
         judge();
       }
       const ended = await atMost(clock, SECOND_MS, ending);
-      if (ended === undefined) continue;
-      record = probeEnded(record, { ...ended, seconds }, clock.monotonicMs());
-      judge();
-      return SECOND_MS;
+      if (ended !== undefined) {
+        record = probeEnded(record, { ...ended, wait }, clock.monotonicMs());
+        judge();
+        return SECOND_MS;
+      }
+      wait = afterOneSecond(wait, runtime.countDriveWrites());
     }
   }
 

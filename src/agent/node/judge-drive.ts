@@ -7,7 +7,7 @@
  * doubles each time. A full drive needs none, because it is well as soon as it has room.
  */
 import { backoffMs } from "#base/waiting.ts";
-import { type DriveFault, HANG_SECONDS } from "#model/cluster/drive-fault.ts";
+import { type DriveFault, HANG_SECONDS, isHanging, type ProbeWait } from "#model/cluster/drive-fault.ts";
 import type { DriveError } from "#runtime/runtime.ts";
 
 const SLOW = { seconds: 2, probes: 3 };
@@ -26,18 +26,17 @@ export interface DriveRecord {
 
 export const wellDrive: DriveRecord = { slowProbes: 0 };
 
-/** @param seconds the probe has taken this many whole seconds */
 export function probeEnded(
   record: DriveRecord,
-  { error, seconds }: { readonly error: DriveError | undefined; readonly seconds: number },
+  { error, wait }: { readonly error: DriveError | undefined; readonly wait: ProbeWait },
   nowMs: number,
 ): DriveRecord {
-  const slowProbes = seconds >= SLOW.seconds ? record.slowProbes + 1 : 0;
+  const slowProbes = wait.stalledSeconds >= SLOW.seconds ? record.slowProbes + 1 : 0;
   const next = { ...record, slowProbes };
   if (error?.reason === "disk_full") return { ...next, probed: { kind: "full", message: error.message } };
   if (error !== undefined) return withProbed(next, { kind: "failing", message: error.message }, nowMs);
   // The verdict stays if the next probe is likely to hang too.
-  if (seconds >= HANG_SECONDS) return probeHangs(next, nowMs);
+  if (isHanging(wait)) return probeHangs(next, nowMs);
   if (slowProbes < SLOW.probes) return { ...next, probed: undefined };
   return withProbed(next, { kind: "slow", message: `each write takes more than ${SLOW.seconds} s` }, nowMs);
 }

@@ -59,6 +59,7 @@ export class MemoryRelay {
       dial: async (...parts) => this.#dial(...parts),
       lease,
       openLog: (index) => openLogStorage(directory, index),
+      countDriveWrites: () => 0,
       probeDrive: () =>
         host.drive.awaitTurn(clock, this.#life.signal).then(() => host.drive.writeError?.reason !== "disk_error"),
     });

@@ -19,7 +19,7 @@ import type {
 import { DRIVE_SYMPTOMS, type DriveTrouble, SLOW_WRITE_MS } from "../rules/copy-drive.ts";
 import { createRelayDisk, type GuestWrite, type RelayDisk, type RelayDiskOptions } from "./relay-disk.ts";
 import { createRelayLease, type LeaseOptions } from "./relay-lease.ts";
-import { watchUnattendedDrive } from "./unattended-drive.ts";
+import { type ProbedDrive, watchUnattendedDrive } from "./unattended-drive.ts";
 import { type ActivityLog, createActivityLog, type LogStorage } from "./activity-log.ts";
 
 export interface Relay<Write extends GuestWrite> {
@@ -53,7 +53,7 @@ export interface RelayedDisk<Write extends GuestWrite> {
   readonly sizeBytes: number;
 }
 
-export interface RelayOptions<Write extends GuestWrite> {
+export interface RelayOptions<Write extends GuestWrite> extends ProbedDrive {
   readonly clock: Pick<Clock, "now" | "monotonicMs">;
   readonly setTimer: RelayDiskOptions["setTimer"];
   /** Opens a connection, and passes it to `RelayDisk.connect`. It must refuse a server whose disk has another size. */
@@ -61,8 +61,6 @@ export interface RelayOptions<Write extends GuestWrite> {
   readonly lease: LeaseOptions;
   /** @param index is the place of the disk in the settings */
   readonly openLog: (index: number, sizeBytes: number) => LogStorage;
-  /** Writes to the drive of the guest's disks, and resolves with whether that works. A full drive counts as working. */
-  readonly probeDrive: () => Promise<boolean>;
 }
 
 /** The relay reports this about one copy. */
@@ -80,7 +78,7 @@ const MAXIMUM_WAITS = 64;
 export function createRelay<Write extends GuestWrite>(options: RelayOptions<Write>): Relay<Write> {
   const { clock, setTimer, dial, openLog } = options;
   const lease = createRelayLease(options.lease);
-  const drive = watchUnattendedDrive(options.probeDrive, () => lease.giveUp());
+  const drive = watchUnattendedDrive(options, () => lease.giveUp());
   const disks = new Map<string, RelayedDisk<Write>>();
   let logs = new Map<string, ActivityLog>();
   const news = new Map<number, CopyNews>();

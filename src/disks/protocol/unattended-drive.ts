@@ -6,8 +6,15 @@
  * It counts ticks instead of reading a clock, so the time in which this process stands still does not count. This file
  * loads no packages.
  */
-import { HANG_SECONDS } from "#model/cluster/drive-fault.ts";
+import { afterOneSecond, beginProbeWait, isHanging, type ProbeWait } from "#model/cluster/drive-fault.ts";
 import { PROBE_INTERVAL_MS } from "../rules/copy-lease.ts";
+
+export interface ProbedDrive {
+  /** Writes to the drive of the guest's disks, and resolves with whether that works. A full drive counts as working. */
+  readonly probeDrive: () => Promise<boolean>;
+  /** Works like `Runtime.countDriveWrites`. */
+  readonly countDriveWrites: () => number;
+}
 
 export interface UnattendedDrive {
   /** A daemon has just asked the relay something. */
@@ -20,26 +27,26 @@ const TICKS_PER_SECOND = 1000 / PROBE_INTERVAL_MS;
 /** A daemon that looks after the relay asks five times a second. */
 const UNATTENDED_TICKS = 3 * TICKS_PER_SECOND;
 
-/** @param probe writes to the drive, and resolves with whether that has worked */
-export function watchUnattendedDrive(probe: () => Promise<boolean>, onFailed: () => void): UnattendedDrive {
+export function watchUnattendedDrive(drive: ProbedDrive, onFailed: () => void): UnattendedDrive {
   let aloneTicks = 0;
   /** Undefined: no probe is under way. */
-  let probeTicks: number | undefined;
+  let wait: ProbeWait | undefined;
 
   function onProbed(works: boolean): void {
-    probeTicks = undefined;
+    wait = undefined;
     if (!works && aloneTicks >= UNATTENDED_TICKS) onFailed();
   }
 
   return {
     onAttended: () => void (aloneTicks = 0),
     tick() {
-      if (++aloneTicks < UNATTENDED_TICKS) return;
-      if (probeTicks !== undefined) {
-        if (++probeTicks >= HANG_SECONDS * TICKS_PER_SECOND) onFailed();
-      } else if (aloneTicks % TICKS_PER_SECOND === 0) {
-        probeTicks = 0;
-        probe().then(onProbed, () => onProbed(false));
+      if (++aloneTicks < UNATTENDED_TICKS || aloneTicks % TICKS_PER_SECOND !== 0) return;
+      if (wait === undefined) {
+        wait = beginProbeWait(drive.countDriveWrites());
+        drive.probeDrive().then(onProbed, () => onProbed(false));
+      } else {
+        wait = afterOneSecond(wait, drive.countDriveWrites());
+        if (isHanging(wait)) onFailed();
       }
     },
   };

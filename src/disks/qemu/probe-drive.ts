@@ -1,9 +1,10 @@
 /** Finds out whether the drive below the disks of VMs takes writes. */
-import { constants } from "node:fs";
+import { constants, readFileSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { join } from "node:path";
 import { isDiskFull, systemCodeOf } from "#base/system-error.ts";
-import type { DriveError } from "#runtime/runtime.ts";
+import type { DriveError, Runtime } from "#runtime/runtime.ts";
+import { findDriveStatistics, parseWriteCount } from "./drive-statistics.ts";
 import { hasRoom } from "./vm-disks.ts";
 
 /** The file stays, and is overwritten in place. So its sync need not wait for the journal of the file system. */
@@ -21,8 +22,29 @@ const MESSAGES: Readonly<Record<string, string>> = {
   EACCES: "Permission denied",
 };
 
-/** Implements `Runtime.probeDrive`. */
-export async function probeDrive(vmsDir: string): Promise<DriveError | undefined> {
+export function createDriveProbe(vmsDir: string): Pick<Runtime, "probeDrive" | "countDriveWrites"> {
+  let statisticsPath: string | undefined;
+  let isLookedUp = false;
+  return {
+    async probeDrive() {
+      // The lookup may need the drive, so only a probe can do it.
+      if (!isLookedUp) statisticsPath = await findDriveStatistics(vmsDir);
+      isLookedUp = true;
+      return probeDrive(vmsDir);
+    },
+    countDriveWrites() {
+      try {
+        // The kernel answers from its memory, while all threads for files may be waiting for the drive.
+        return statisticsPath === undefined ? 0 : parseWriteCount(readFileSync(statisticsPath, "utf8"));
+      } catch {
+        // The device has been removed.
+        return 0;
+      }
+    },
+  };
+}
+
+async function probeDrive(vmsDir: string): Promise<DriveError | undefined> {
   try {
     await using file = await open(join(vmsDir, PROBE_FILE_NAME), constants.O_WRONLY | constants.O_CREAT, 0o600);
     await file.write(BLOCK, 0, BLOCK.length, 0);

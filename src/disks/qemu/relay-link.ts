@@ -23,6 +23,7 @@ import {
 import { createLineSplitter } from "#process/line-splitter.ts";
 import { COMPILER_GUARD } from "#process/node-flags.ts";
 import type { ChildHandle } from "#process/spawn.ts";
+import { findDriveStatistics } from "./drive-statistics.ts";
 import type { VmFiles } from "./confined-qemu-img.ts";
 import { exists } from "./vm-disks.ts";
 import { connectToQemu } from "#runtime/qemu/monitor/qemu-socket.ts";
@@ -106,6 +107,7 @@ async function startRelay(
   await using stat = await open(`/proc/${hypervisor.pid}/stat`).catch(() => undefined);
   if (stat === undefined || !isAlive(hypervisor)) throw new BlixardError("HYPERVISOR_FAILED", "the guest has ended");
   await using uptime = await open("/proc/uptime");
+  await using statistics = await open((await findDriveStatistics(root)) ?? "/dev/null").catch(() => open("/dev/null"));
   // The log of a relay that has crashed still counts.
   await using log = await open(activityLog, constants.O_RDWR | constants.O_CREAT, 0o600);
   // It carries the guest's writes, so it keeps the node's priority.
@@ -113,7 +115,7 @@ async function startRelay(
   const jailed = confinement.confine(vmId, process.execPath, rules);
   const args = [COMPILER_GUARD, ENTRY, root, JSON.stringify(settings)];
   await using errors = await open(join(root, ERRORS), "a", 0o600).catch(() => undefined);
-  const inherited = [stat.fd, uptime.fd, log.fd, descriptorOf(renewals)];
+  const inherited = [stat.fd, uptime.fd, log.fd, descriptorOf(renewals), statistics.fd];
   const start = (...listeners: readonly number[]): Promise<ChildHandle> =>
     startKeptProcess(
       join(root, RECORD),

@@ -17,6 +17,7 @@ import { createLineSplitter } from "#process/line-splitter.ts";
 import type { RelaySettings, ServerTicket } from "../ports.ts";
 import { createRelay } from "../protocol/relay.ts";
 import { PROBE_INTERVAL_MS } from "../rules/copy-lease.ts";
+import { parseWriteCount } from "./drive-statistics.ts";
 import { connectLeaseServer, connectServer, type NbdWrite, serveLog, serveQemu } from "./relay-nbd.ts";
 import { DESCRIPTORS, LOG_EXPORT_SUFFIX, type RelayCommand } from "./relay-protocol.ts";
 import { connectSecurely, NBD_GREETING, nbdOption, readExactly } from "./secure-nbd.ts";
@@ -51,6 +52,7 @@ const relay = createRelay<NbdWrite>({
   dial: async (ticket, epoch, { disk, sizeBytes }) => connectServer(disk, epoch, await dial(ticket, sizeBytes)),
   openLog: (...part) => openLogStorage(DESCRIPTORS.activityLog, ...part),
   probeDrive: () => probeLogFile(DESCRIPTORS.activityLog),
+  countDriveWrites,
   lease: {
     readUptimeMs: () => Number.parseFloat(readText(DESCRIPTORS.uptime)) * 1000,
     dial: async (ticket, listener) => connectLeaseServer(await dial(ticket), listener),
@@ -176,6 +178,15 @@ function hasHypervisor(): boolean {
     return parseProcessStat(readText(DESCRIPTORS.hypervisorStat))?.state !== "Z";
   } catch (error) {
     return systemCodeOf(error) !== "ESRCH";
+  }
+}
+
+/** The file cannot be read after its device was removed. */
+function countDriveWrites(): number {
+  try {
+    return parseWriteCount(readText(DESCRIPTORS.driveStatistics));
+  } catch {
+    return 0;
   }
 }
 

@@ -17,9 +17,18 @@ export type RelayCommand =
 
 /**
  * The relay inherits two listening sockets, its activity log, /proc/PID/stat of the QEMU with which it ends,
- * /proc/uptime, and a connection to the guardian. In a container, its own /proc may show another uptime.
+ * /proc/uptime, a connection to the guardian, and the kernel's counters of the drive. In a container, its own /proc may
+ * show another uptime.
  */
-export const DESCRIPTORS = { control: 3, qemu: 4, hypervisorStat: 5, uptime: 6, activityLog: 7, renewals: 8 };
+export const DESCRIPTORS = {
+  control: 3,
+  qemu: 4,
+  hypervisorStat: 5,
+  uptime: 6,
+  activityLog: 7,
+  renewals: 8,
+  driveStatistics: 9,
+};
 
 /** The path is relative to QEMU's working directory. */
 export const QEMU_SOCKET = "copy.sock";

@@ -36,7 +36,7 @@ import { createCopyFiles } from "#disks/protocol/copy-files.ts";
 import { type AroundSnapshot, changeSnapshotsWithCopy } from "#disks/protocol/copy-snapshots.ts";
 import type { CopyPorts } from "#disks/qemu/disk-server.ts";
 import { checkDisks } from "#disks/qemu/check-copy.ts";
-import { probeDrive } from "#disks/qemu/probe-drive.ts";
+import { createDriveProbe } from "#disks/qemu/probe-drive.ts";
 import { endRelay } from "#disks/qemu/relay-link.ts";
 import { readSnapshotRecord } from "#disks/qemu/snapshot-record.ts";
 import { listKeptVmIds, readKeptVm, readVmDescription } from "#disks/qemu/vm-description.ts";
@@ -179,7 +179,7 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
     checkCopy: async (vmId, when, onlyDisks) => parts().copies.check(vmId, when, onlyDisks),
     checkDisks: (vmId, disks) =>
       withDisks(vmId, "a start", () => checkDisks({ vmId, directory: directoryOf(vmId), host: parts().host }, disks)),
-    probeDrive: () => probeDrive(vmsDir),
+    ...createDriveProbe(vmsDir),
     readCopyAtRest: (vmId) => readCopyAtRest(createSenderFiles(directoryOf(vmId))),
     diskSets: withSharedDisks(createDiskSets(vmsDir, endWrites), {
       filesOf: (vmId) => ({ vmId, directory: directoryOf(vmId), host: parts().host }),

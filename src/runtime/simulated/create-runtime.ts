@@ -70,6 +70,7 @@ export function createRuntime(daemon: Daemon): Runtime {
     checkCopy: copies.check,
     checkDisks: (vmId, disks) => daemon.wait("call").then(() => checkDisks(host, vmId, disks)),
     probeDrive: () => host.drive.awaitTurn(daemon.clock).then(() => host.drive.writeError),
+    countDriveWrites: () => 0,
     readCopyAtRest: (vmId) => readCopyAtRest(createSenderFiles(daemon, vmId)),
     diskSets: createDiskSets(daemon, (vmId) => daemon.withoutReading(vmId, "a move", () => copies.end(vmId))),
     backups: createBackups(daemon, inOrder),
