@@ -26,7 +26,7 @@ test("every entry is for the upgrade from the oldest release to the next one", (
 
 test("the program uses every entry", () => {
   const files = globSync("src/**/*.{ts,tsx}", { cwd: repositoryDir, exclude: ["src/gen/**", "**/*.test.ts"] });
-  const users = files.map(read).filter((text) => /\b(?:hasFeature|forOlderPeers)\(/.test(text));
+  const users = files.map(read).filter((text) => /\b(?:hasFeature|allServersHave|forOlderPeers)\(/.test(text));
   assert.deepEqual(
     entries.filter(([name]) => !users.some((text) => text.includes(`"${name}"`))),
     [],

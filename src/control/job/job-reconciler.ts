@@ -7,8 +7,9 @@ import type { Clock } from "#base/clock.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { jobKind, settingsOf } from "#kinds/declared/job/job.ts";
 import { activeRunOf, addRun, assignedOf, changeActiveRun } from "#kinds/declared/job/runs.ts";
-import type { KindView, ObjectOf } from "#kinds/kind.ts";
+import type { ObjectOf } from "#kinds/kind.ts";
 import { newVmOf } from "#kinds/vm-settings.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { timeToMessage, traceContextFromMessage, traceContextToMessage } from "#wire/common-codec.ts";
 import type { Expiry } from "../loop/expiry.ts";
@@ -46,7 +47,7 @@ export function createJobReconciler({ ownerWrites, clock, expiry, telemetry }: J
   }
 
   /** Undefined: there is nothing to do now. */
-  function findWork(view: KindView, id: string) {
+  function findWork(view: StoreView, id: string) {
     const job = view.objectById(jobKind, id);
     if (job === undefined || activeRunOf(job) === undefined) active.delete(id);
     else active.getOrInsert(id, { requestAtMs: 0 });

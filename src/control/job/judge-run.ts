@@ -2,6 +2,7 @@
 import { constants } from "node:os";
 import { type JobRun, JobRunState } from "#gen/api/blixard/v1/job_pb.ts";
 import { hasLostGuest } from "#model/cluster/node-loss.ts";
+import { whyMoved } from "#model/vm/move-vm.ts";
 import { newestOperation } from "#model/vm/vm-assignments.ts";
 import { describeExit, exitMeanings, isCleanExit, type VmExit, type VmExitCause } from "#model/vm/vm-exit.ts";
 import { exitsOf } from "#model/vm/vm-history.ts";
@@ -68,5 +69,5 @@ function whyGone({ status, placement }: Vm): string {
   if (own !== undefined) return exitMeanings[own.cause].message;
   const move = placement?.move;
   if (move === undefined) return "its node was interrupted while it started the guest";
-  return `${move.fromNodeId} was ${move.reason === "node_lost" ? "lost" : "drained, and the guest could not move"}`;
+  return move.reason === "drained" ? `${whyMoved(move)}, and the guest could not move` : whyMoved(move);
 }

@@ -9,10 +9,13 @@ import { progressOf } from "#kinds/declared/job/job-texts.ts";
 import { activeRunOf, addRun, assignedOf, changeActiveRun, delayMsOf, vmOfRun } from "#kinds/declared/job/runs.ts";
 import type { KindView, ObjectOf } from "#kinds/kind.ts";
 import { mayHaveGuest } from "#model/cluster/node-loss.ts";
+import { whyMoved } from "#model/vm/move-vm.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import type { Vm } from "#model/vm/vm.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import type { Expiry } from "../loop/expiry.ts";
+import { findEndOfRun } from "../scheduler/leave-drive.ts";
 import { cancelled, judgeRun, type RunResult } from "./judge-run.ts";
 
 export type JobStep =
@@ -27,7 +30,7 @@ export interface JobTime {
   readonly expiry: Expiry;
 }
 
-export function planJob(job: ObjectOf<Job>, view: KindView, time: JobTime): JobStep {
+export function planJob(job: ObjectOf<Job>, view: StoreView, time: JobTime): JobStep {
   const run = activeRunOf(job);
   const vms = view.vmsOwnedBy(job.metadata.id);
   const left = vms.find(({ intent }) => intent.owner?.version !== run?.number && !isBeingDeleted(intent));
@@ -44,7 +47,7 @@ function planSchedule(job: ObjectOf<Job>, nowMs: number): JobStep {
   return forMs <= 0 ? { kind: "schedule" } : { kind: "wait", forMs };
 }
 
-function planRun(job: ObjectOf<Job>, run: JobRun, view: KindView, { nowMs, expiry }: JobTime): JobStep {
+function planRun(job: ObjectOf<Job>, run: JobRun, view: StoreView, { nowMs, expiry }: JobTime): JobStep {
   const vms = view.vmsOwnedBy(job.metadata.id);
   const vm = vmOfRun(run, vms);
   const limitMs = timeLimitMsOf(job.spec);
@@ -54,7 +57,11 @@ function planRun(job: ObjectOf<Job>, run: JobRun, view: KindView, { nowMs, expir
     startTimeMs: timeFromMessage(run.createTime),
     durationMs: delayMsOf(run) + limitMs,
   });
-  const result = judgeRun(run, vm) ?? judgeRelease(run, view) ?? (leftMs > 0 ? undefined : timedOut(run, vms, limitMs));
+  const result =
+    judgeRun(run, vm) ??
+    judgeRelease(run, view) ??
+    judgeDrive(run, vm, view) ??
+    (leftMs > 0 ? undefined : timedOut(run, vms, limitMs));
   if (result !== undefined) return planEnd(job, { ...run, ...result, endTime: timeToMessage(nowMs) });
   if (vm !== undefined && run.vmId === "") {
     const { id: vmId, name: vmName } = vm.intent;
@@ -69,6 +76,13 @@ function judgeRelease({ state, release }: JobRun, view: KindView): RunResult | u
   if (release === undefined || state !== JobRunState.PENDING) return undefined;
   const version = view.objectById(groupKind, release.groupId)?.assigned?.versions[0];
   return version?.number === release.version && isInProgress(version) ? undefined : cancelled("its release had ended");
+}
+
+/** The run would hold up the next ones until its time limit. Its program may have done a part of its work. */
+function judgeDrive({ state }: JobRun, vm: Vm | undefined, view: StoreView): RunResult | undefined {
+  const failure = vm !== undefined && state === JobRunState.RUNNING ? findEndOfRun(view, vm) : undefined;
+  if (failure === undefined) return undefined;
+  return { state: JobRunState.UNKNOWN, message: whyMoved({ ...failure, fromNodeId: vm?.placement?.nodeId ?? "" }) };
 }
 
 function timedOut(run: JobRun, vms: readonly Vm[], limitMs: number): RunResult {

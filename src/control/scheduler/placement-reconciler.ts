@@ -331,6 +331,7 @@ function planWrite(
     nodeId,
     timeMs,
     epoch: move?.diskCopy?.epoch,
+    awaitsFirstStart: move?.awaitsFirstStart,
     disks: move?.diskCopy && liveDisksOn(before, nodeId),
     move: move && { fromNodeId: move.fromNodeId, reason: move.reason, timeMs, trace, error: move.error },
     choice: { choiceCount, refusals: passedOver },

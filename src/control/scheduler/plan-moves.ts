@@ -6,6 +6,7 @@ import { goodDiskCopy } from "#disks/rules/disk-copy.ts";
 import { isFailoverDelayed } from "#model/cluster/failover-delay.ts";
 import { judgeLostVm } from "#model/cluster/node-loss.ts";
 import { isAnswering } from "#model/cluster/node-verdict.ts";
+import { allServersHave } from "#model/cluster/rolling-upgrade.ts";
 import { COPY_DAMAGED } from "#disks/rules/vm-disk-sets.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import type { VmDiskCopy, VmMoveReason } from "#model/vm/vm-placement.ts";
@@ -20,6 +21,8 @@ export interface PlannedMove {
   readonly error?: string;
   /** The VM must start where this copy of its disks is. Undefined: on any node. */
   readonly diskCopy: VmDiskCopy | undefined;
+  /** See `VmPlacement.awaitsFirstStart`. */
+  readonly awaitsFirstStart: boolean;
   readonly lostNode?: PlacementWrite["lostNode"];
   readonly judgement?: PlacementWrite["judgement"];
 }
@@ -61,7 +64,8 @@ export function planMoves(
       lostNode: view.registrations.get(node.id),
       judgement: view.judgements.get(node.id),
     };
-    return [[vmId, { fromNodeId: node.id, ...why, diskCopy, ...lost }] as const];
+    const awaitsFirstStart = diskCopy !== undefined && allServersHave(view.nodes(), "firstStarts");
+    return [[vmId, { fromNodeId: node.id, ...why, diskCopy, awaitsFirstStart, ...lost }] as const];
   });
 }
 

@@ -41,7 +41,7 @@ export function createAssignmentReconciler(
       const done = plans.filter(({ placement }) => appliedIds.has(placement.vmId));
       for (const { records, placement } of done) {
         if (placement.nodeId === records.placement?.value.nodeId) continue;
-        const message = `the copy of VM ${records.vm.value.name} is unusable; the VM goes back to its disks on ${placement.nodeId}`;
+        const message = `VM ${records.vm.value.name} cannot start from its copy, and goes back to its disks on ${placement.nodeId}`;
         telemetry.logger.warn(message, { "blixard.vm.id": placement.vmId });
       }
       const deleted = done.filter(isDeletion).length;

@@ -1,18 +1,27 @@
-/** Lets a VM continue from an older disk set: on request, or because its copy is unusable. Pure. */
+/** Lets a VM continue from an older disk set: on request, or because it cannot start from its copy. Pure. */
 import { BlixardError } from "#base/errors.ts";
 import { releaseAgain } from "../volumes/volume-changes.ts";
 import { dataOf, remainingFilesOf, volumeKind } from "#kinds/declared/volume.ts";
 import type { DiskSet } from "../rules/disk-set.ts";
 import { takesWrites } from "#model/cluster/drive-fault.ts";
+import { isFailoverDelayed } from "#model/cluster/failover-delay.ts";
 import { hasLeaseEnded, ruleOfVm } from "#model/cluster/node-loss.ts";
 import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { moveVm } from "#model/vm/move-vm.ts";
 import { activeNodesOf } from "#model/vm/vm-assignments.ts";
-import { disksToReturnTo } from "../rules/vm-disk-sets.ts";
+import { disksLeftByFailover, disksToReturnTo } from "../rules/vm-disk-sets.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { VmMove, VmPlacement } from "#model/vm/vm-placement.ts";
-import { findVolumeReport, hasArrived, isMissing, isOwn, type VolumeDisk, volumesOf } from "../rules/vm-volumes.ts";
+import {
+  findVolumeReport,
+  hasArrived,
+  isLeaving,
+  isMissing,
+  isOwn,
+  type VolumeDisk,
+  volumesOf,
+} from "../rules/vm-volumes.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { type PlacementWrite, recordsOf, versionedVolume, type VolumeWrite } from "#store/writes/placement-write.ts";
@@ -69,9 +78,10 @@ function isAffected(disk: VolumeDisk, older: DiskSet): boolean {
 /** A VM that cannot start from its copy returns to the disks that it has left. */
 export function planReturn(view: StoreView, vm: Vm, timeMs: number): PlacementWrite | undefined {
   const { intent, placement, status } = vm;
+  if (placement === undefined || isEnding(vm)) return undefined;
   // With a newer request, the node may try to start the guest at this moment.
-  if (placement === undefined || isEnding(vm) || status.observedGeneration !== intent.generation) return undefined;
-  const disks = disksToReturnTo(placement, status);
+  const isSettled = status.observedGeneration === intent.generation;
+  const disks = (isSettled ? disksToReturnTo(placement, status) : undefined) ?? findWayBack(view, vm, placement);
   if (disks === undefined || whyNoRoom(view, vm, disks) !== undefined) return undefined;
   // A volume that has arrived since would be left behind.
   if (
@@ -79,6 +89,21 @@ export function planReturn(view: StoreView, vm: Vm, timeMs: number): PlacementWr
   )
     return undefined;
   return planGoingBack(view, placement, disks, { timeMs, trace: undefined });
+}
+
+/**
+ * The node of the copy, or its drive, has failed during the takeover. No guest has run there, and none can after the VM
+ * has left, because that node must ask the store first (`node/vm-copies.ts`).
+ */
+function findWayBack(view: StoreView, vm: Vm, placement: VmPlacement): DiskSet | undefined {
+  const node = view.node(placement.nodeId ?? "");
+  if (placement.awaitsFirstStart !== true || node === undefined || vm.intent.desiredState !== "running")
+    return undefined;
+  const hasFailed = isAnswering(node) ? !takesWrites(node) : !isFailoverDelayed(node, vm.intent);
+  if (!hasFailed || volumesOf(vm).some(isLeaving)) return undefined;
+  const disks = disksLeftByFailover(placement);
+  // There would be no second way back, so the drive that has failed first must be through its probation.
+  return disks !== undefined && view.node(disks.nodeId)?.driveFault === undefined ? disks : undefined;
 }
 
 /** The node has reserved only the space of the disks. */

@@ -9,6 +9,7 @@ import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 import type { VmAssignment, VmDescription } from "#model/vm/vm.ts";
 import type { Runtime } from "#runtime/runtime.ts";
 import { isLeased } from "../rules/copy-lease.ts";
+import { isInDoubt } from "../rules/disk-copy.ts";
 import { guestSpecOf, isMissing } from "../rules/vm-volumes.ts";
 import { areDisksIdle, assignedDiskSet } from "./claim-disks.ts";
 
@@ -32,8 +33,10 @@ export async function checkOwnDisks(
   { copy, continues }: { readonly copy: VmDiskCopy | undefined; readonly continues: boolean },
   signal: AbortSignal,
 ): Promise<void> {
-  // A copy that grants no lease cannot take over from this node, so the VM would wait for it in vain.
-  if (copy === undefined || !isLeased(copy)) return;
+  // After a takeover, the VM can go back to the disks that it has left until this node asks the store to let it write.
+  if (copy === undefined && assignedDiskSet(assignment)?.wasCopy === true) await drive.awaitWorking(signal);
+  // A copy that differs or grants no lease cannot take over from this node, so the VM would wait for it in vain.
+  if (copy === undefined || isInDoubt(copy) || !isLeased(copy)) return;
   const damage = await unlessAborted(findDamage(runtime, assignment), signal);
   if (damage !== undefined) throw new OwnDisksError(damage);
   const error = continues ? undefined : await drive.probe(signal);

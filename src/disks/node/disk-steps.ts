@@ -1,9 +1,9 @@
 /**
  * Steps that keep a copy of a VM's disks, choose the disks from which it starts, and delete those that nobody needs.
  *
- * A VM goes back to older disks by itself only from a copy that fails its check. Then no guest has run, and the node
- * does not try again without a request, so the VM cannot run twice. After any other failed start, the guest may have
- * written something, and a user decides.
+ * A VM goes back to older disks by itself from a copy that fails its check. Then no guest has run, and the node does not
+ * try again without a request, so the VM cannot run twice. After any other failed start, the guest may have written
+ * something, and a user decides.
  */
 import { hash } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";

@@ -117,7 +117,7 @@ export function beginDiskCopy(placement: VmPlacement, route: Route, timeMs: numb
 /** Applies a report of the VM's node. A late one has no effect. */
 export function changeDiskCopy(placement: VmPlacement, change: DiskCopyChange, timeMs: number): VmPlacement {
   if (change.kind === "ended") {
-    return placement.epoch === change.epoch ? endDiskCopy(placement, { ...change, timeMs }) : placement;
+    return placement.epoch === change.epoch ? allowWritesAlone(placement, { ...change, timeMs }) : placement;
   }
   const next = nextDiskCopyOf(placement);
   if (change.kind === "abandoned") {
@@ -157,6 +157,12 @@ function withCompleteCopy(placement: VmPlacement, copy: VmDiskCopy, timeMs: numb
 /** Returns the last complete copy, if this one begins from its disks. */
 export function continuedCopyOf({ earlier, toNodeId, isRepair }: VmDiskCopy): EarlierCopy | undefined {
   return earlier?.nodeId === toNodeId && isRepair !== true ? earlier : undefined;
+}
+
+/** From then on, a guest may write on the VM's node alone, so no other disks are known to have all its writes. */
+export function allowWritesAlone(placement: VmPlacement, end: CopyEnd): VmPlacement {
+  const ended = endDiskCopy(placement, end);
+  return ended.awaitsFirstStart === true ? { ...ended, awaitsFirstStart: undefined } : ended;
 }
 
 /** It has no effect if the VM has no copy. */

@@ -177,8 +177,13 @@ export function disksToReturnTo(
   placement: VmPlacement,
   status: Pick<VmStatus, "state" | "reason">,
 ): DiskSet | undefined {
+  return status.state === "failed" && status.reason === COPY_UNUSABLE ? disksLeftByFailover(placement) : undefined;
+}
+
+/** Disks that were found damaged do not count. */
+export function disksLeftByFailover(placement: VmPlacement): DiskSet | undefined {
   const mayBeGood = placement.move?.reason === "node_lost" || placement.move?.reason === "drive_failed";
-  return status.state === "failed" && status.reason === COPY_UNUSABLE && mayBeGood ? disksLeftBy(placement) : undefined;
+  return mayBeGood ? disksLeftBy(placement) : undefined;
 }
 
 /** Returns the set that the VM has left with its last move, if that is still kept. */

@@ -10,7 +10,7 @@
 import { heartbeatTiming } from "./lease-timing.ts";
 import type { Node } from "./node.ts";
 import { isAnswering, type Judgement, type NodeVerdict } from "./node-verdict.ts";
-import { hasFeature } from "./rolling-upgrade.ts";
+import { allServersHave } from "./rolling-upgrade.ts";
 
 export const probeTiming = {
   /** Pause after a probe that was answered. */
@@ -138,7 +138,7 @@ export function planJudgement(
 }
 
 export function mayEndVerdicts(nodes: readonly JudgedNode[]): boolean {
-  return nodes.every((node) => !node.server || node.removed || hasFeature(node, "endingVerdicts"));
+  return allServersHave(nodes, "endingVerdicts");
 }
 
 function allowsEarlyVerdict(others: readonly JudgedNode[], testimonyCount: number): boolean {

@@ -19,7 +19,7 @@ import { isFencing, isGone, type Node } from "./node.ts";
 import { isGivenUp } from "./node-verdict.ts";
 import { isBeingDeleted } from "../vm/vm-intent.ts";
 import type { VmPlacement } from "../vm/vm-placement.ts";
-import type { Vm } from "../vm/vm.ts";
+import { GUEST_GONE, type Vm } from "../vm/vm.ts";
 import { effectiveSpecOf } from "#disks/rules/vm-volumes.ts";
 
 export interface LostVmVerdict {
@@ -71,7 +71,8 @@ export function isReplaced({ status: { state, reason } }: Pick<Vm, "status">): b
 
 /** A frozen guest counts until its node's assignment says that the VM leaves. */
 export function mayHaveGuest(vm: Vm): boolean {
-  return vm.intent.isDeletionComplete !== true && !(hasLostGuest(vm) && vm.placement?.isLeaving === true);
+  const hasNoGuest = hasLostGuest(vm) || vm.status.reason === GUEST_GONE;
+  return vm.intent.isDeletionComplete !== true && !(hasNoGuest && vm.placement?.isLeaving === true);
 }
 
 export function judgeLostVm(node: LostNode, vm: PlacedVm): LostVmVerdict {

@@ -7,7 +7,7 @@ import {
   type TrashExpiry,
   isPurged,
 } from "#disks/rules/disk-set.ts";
-import { endDiskCopy } from "#disks/rules/disk-copy.ts";
+import { allowWritesAlone } from "#disks/rules/disk-copy.ts";
 import { changeDisksOn, retireDisksOn } from "#disks/rules/vm-disk-sets.ts";
 import { callOffMigration } from "../vm/vm-migration.ts";
 import type { VmPlacement } from "../vm/vm-placement.ts";
@@ -24,7 +24,7 @@ export function distrustRecovered(placement: VmPlacement, cause: Cause, expiry?:
   const kept = placement.diskSets
     .filter(({ state }) => state === "receiving")
     .reduce((before, { nodeId }) => keepAsOlder(before, nodeId, doubt), placement);
-  const ended = callOffMigration(endDiskCopy(kept, cause), reason, timeMs);
+  const ended = callOffMigration(allowWritesAlone(kept, cause), reason, timeMs);
   const goesToTrash = expiry?.state === "kept";
   const isUncertain = (set: DiskSet): boolean =>
     isRestorable(set) || (set.expiry === undefined ? goesToTrash : !isPurged(set));

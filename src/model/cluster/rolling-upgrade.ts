@@ -17,7 +17,7 @@
 export const OLDEST_RELEASE = "0.2.0";
 
 /** This program announces it. A peer that announces none has level 0. */
-export const FEATURE_LEVEL = 12;
+export const FEATURE_LEVEL = 13;
 
 interface UpgradeFeature {
   readonly level: number;
@@ -98,6 +98,12 @@ export const upgradeFeatures = {
     since: "0.3.0",
     reason:
       "A relay of 0.2.0 runs until its copy ends. It answers `begin_fill` with null, makes each write wait for a next copy, and does not count what it confirms. So the daemon sends no missed ranges for it, and judges a drive by its oldest write.",
+  },
+  firstStarts: {
+    level: 13,
+    since: "0.3.0",
+    reason:
+      "A server of 0.2.0 lets a guest start on a former copy without recording that. So a takeover beside such a server is final, even if the new node fails at once.",
   },
 } as const satisfies Readonly<Record<string, UpgradeFeature>>;
 

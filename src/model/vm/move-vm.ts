@@ -24,7 +24,7 @@ export function newPlacement(vmId: string, timeMs: number): VmPlacement {
   };
 }
 
-export interface Destination extends Pick<PlacementEvent, "timeMs" | "move"> {
+export interface Destination extends Pick<PlacementEvent, "timeMs" | "move">, Pick<VmPlacement, "awaitsFirstStart"> {
   readonly nodeId: string;
   /** Default: a new one. */
   readonly epoch?: number | undefined;
@@ -57,6 +57,7 @@ export function moveVm(placement: VmPlacement, to: Destination, status: VmStatus
     move,
     refusals: [],
     isLeaving: false,
+    awaitsFirstStart: to.awaitsFirstStart || undefined,
     migration: undefined,
     // Disks on a drive that has failed may differ anywhere, so only those of a lost node need nothing but the changes.
     diskCopy: move?.reason === "node_lost" ? copyAfterFailover(placement, cause) : diskCopy,

@@ -6,7 +6,7 @@ import { hasSameContent } from "#base/same-content.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { copyLimitsOf } from "#disks/rules/copy-limits.ts";
 import { type DiskSet, newDiskSet, newDiskSetId } from "#disks/rules/disk-set.ts";
-import { currentDiskCopy, endDiskCopy, nextDiskCopyOf } from "#disks/rules/disk-copy.ts";
+import { allowWritesAlone, currentDiskCopy, nextDiskCopyOf } from "#disks/rules/disk-copy.ts";
 import { liveDisksOn } from "./move-vm.ts";
 import { hasLastingData } from "#disks/rules/vm-disk-sets.ts";
 import { creationOf } from "./vm-history.ts";
@@ -48,7 +48,8 @@ export function completePlacement(intent: VmIntent, planned: VmPlacement, timeMs
   const spec = effectiveSpecOf({ intent, placement: planned });
   let placement = planned;
   // A VM with one copy does not tell the store before it writes without the other.
-  if (spec.diskCopies === 1) placement = endDiskCopy(placement, { reason: "the VM needs no copy any more", timeMs });
+  if (spec.diskCopies === 1)
+    placement = allowWritesAlone(placement, { reason: "the VM needs no copy any more", timeMs });
   const failure = whyCopyIsUseless(placement);
   if (failure !== undefined) placement = callOffMigration(placement, failure, timeMs);
   if (placement.nodeId === undefined || placement.isLeaving || !hasLastingData(spec)) return placement;

@@ -34,6 +34,11 @@ export interface VmPlacement {
   readonly volumes: readonly (VmDisk & { readonly volume: DiskVolume })[];
   /** Its node ends the guest and gives the VM up, because of a drain or a deletion. */
   readonly isLeaving: boolean;
+  /**
+   * Its copy has taken over, and the node of that copy has not asked yet to let a guest write. Until it does, the disks
+   * that the VM has left have every confirmed write.
+   */
+  readonly awaitsFirstStart?: boolean | undefined;
   /** A drain has asked its group at this time to replace it. See `control/moves/successor.ts`. */
   readonly successorTimeMs?: number | undefined;
   /** A guest may lack the lease of its node because of its volumes. The VM stays on its node until it has stopped. */

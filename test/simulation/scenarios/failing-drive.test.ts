@@ -115,6 +115,54 @@ describe("a VM with two copies", () => {
     await scene.expectVm("db", { state: "running", nodeId: second.id });
   });
 
+  for (const [what, fail, repair] of [
+    ["node", (machine: SimulatedMachine) => machine.powerOff(), (machine: SimulatedMachine) => machine.start()],
+    [
+      "drive",
+      ({ host }: SimulatedMachine) => host.setDrive("hanging"),
+      ({ host }: SimulatedMachine) => host.setDrive("well"),
+    ],
+  ] as const) {
+    scenario(`goes back to its own disks if the ${what} of its copy fails during the takeover`, async (scene) => {
+      const { first, second } = await scene.createCopiedVm();
+      first.host.setDrive("failing");
+      fail(second);
+      await scene.until("the takeover", async () => (await scene.vm("db")).nodeId === second.id, { limitMs: 20_000 });
+      await scene.pass(TAKEOVER_MS);
+      first.host.setDrive("well");
+      await scene.pass(PROBATION_MS + 2 * TAKEOVER_MS);
+      await scene.expectVm("db", { state: "running", nodeId: first.id, lastMove: { reason: "older_disks" } });
+      repair(second);
+      await scene.pass();
+      await scene.expectVm("db", { state: "running", nodeId: first.id, diskCopy: { state: "complete" } });
+      assert.equal(scene.boots, 2);
+    });
+  }
+
+  scenario("goes back to its lost node if that returns before the node of its copy", { servers: 1 }, async (scene) => {
+    await scene.nodes.cordonNode({ node: "node-1" });
+    const { first, second } = await scene.createCopiedVm();
+    const { id } = await scene.vm("db");
+    first.powerOff();
+    await scene.pass(1000);
+    second.killDaemon();
+    await scene.until("the takeover", () => scene.cluster.view().vm(id)?.placement?.nodeId === second.id);
+    second.powerOff();
+    first.start();
+    await scene.pass(30_000);
+    await scene.expectVm("db", { state: "running", nodeId: first.id, lastMove: { reason: "older_disks" } });
+  });
+
+  scenario("never goes back to its own disks once a guest has started on its copy", async (scene) => {
+    const { first, second } = await scene.createCopiedVm();
+    first.host.setDrive("failing");
+    await scene.until("the takeover", () => second.host.guests.size > 0, { stepMs: 10 });
+    second.powerOff();
+    first.host.setDrive("well");
+    await scene.pass(PROBATION_MS + 2 * TAKEOVER_MS);
+    await scene.expectVm("db", { state: "lost", nodeId: second.id });
+  });
+
   scenario("stays while its copy is incomplete, and continues without a boot", { nodes: 2 }, async (scene) => {
     const [own = assert.fail(), other] = scene.machines;
     scene.quirks.slowCopiesOn = other?.id ?? "";

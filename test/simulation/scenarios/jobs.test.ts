@@ -161,6 +161,31 @@ for (const [reason, lose] of Object.entries(losses)) {
   });
 }
 
+for (const [state, volumes] of [
+  ["failing", []],
+  ["failing", ["data"]],
+  ["hanging", ["data"]],
+] as const) {
+  scenario(
+    `a run with ${volumes.length} volumes ends on a ${state} drive, and the next one runs elsewhere`,
+    async (scene) => {
+      for (const volume of volumes)
+        await scene.volumes.createVolume({ name: volume, spec: { sizeBytes: MEBIBYTE, copies: 2 } });
+      await createJob(scene, { vm: { image: "small", volumes: [...volumes] } });
+      await scene.pass();
+      const broken = await scene.machineOf((await lastRun(scene)).vmName);
+      broken.host.setDrive(state);
+      await scene.until("its result", async () => (await lastRun(scene)).state === "unknown", { limitMs: 15_000 });
+      assert.match((await lastRun(scene)).message, new RegExp(`^the drive of ${broken.id} failed: `));
+      await scene.client(JobService).runJob({ name });
+      await scene.until("the next run", async () => (await lastRun(scene)).state === "running", { limitMs: 60_000 });
+      await scene.pass(5000);
+      assert.notEqual(await scene.machineOf((await lastRun(scene)).vmName), broken);
+      for (const volume of volumes) assert.notEqual(scene.foundOn(volume) ?? EMPTY, EMPTY);
+    },
+  );
+}
+
 scenario("a recovered store does not repeat a run that was pending in its snapshot", ONE, async (scene) => {
   await scene.nodes.cordonNode({ node: "node-1" });
   await createJob(scene);
