@@ -24,7 +24,7 @@ export interface DirectArchiveOptions {
   readonly host?: JobHost;
   /** Tests replace the store. */
   readonly openStore?: (location: TargetLocation) => Promise<ObjectStore>;
-  /** Tests lower the number of chunks that a prune has in memory. */
+  /** Tests lower the number of chunks that a prune or a scrub has in memory. */
   readonly chunksInRound?: number;
 }
 
@@ -76,7 +76,7 @@ export function createDirectArchive(options: DirectArchiveOptions): Archive {
       }),
     write: (target, request, call) => runChecked(target, call, (job) => writeBackup(job, request)),
     restore: (target, request, call) => runChecked(target, call, (job) => restoreBackup(job, request)),
-    scrub: (target, request, call) => runChecked(target, call, (job) => scrubChunks(job, request)),
+    scrub: (target, request, call) => runChecked(target, call, (job) => scrubChunks(job, request, chunksInRound)),
     delete: (target, ids, call) =>
       runChecked(target, call, async ({ repository }) => {
         for (const id of ids) await repository.deleteManifest(id);

@@ -132,7 +132,11 @@ export type Intercept = (request: StoreRequest, proceed: () => Promise<unknown>)
 /** An archive in this process, whose requests a test can delay, drop or answer. */
 export function interceptedArchive(
   intercept: Intercept,
-  { clock = createSystemClock({ keepsAlive: true }), isRemote }: { clock?: Clock; isRemote?: boolean } = {},
+  {
+    clock = createSystemClock({ keepsAlive: true }),
+    isRemote,
+    ...limits
+  }: { clock?: Clock; isRemote?: boolean; chunksInRound?: number } = {},
 ): Archive {
   async function openStore(location: TargetLocation): Promise<ObjectStore> {
     const store = await openTargetStore(location);
@@ -154,7 +158,7 @@ export function interceptedArchive(
       list: (key, cursor, signal) => pass("list", key, () => store.list(key, cursor, signal)),
     };
   }
-  return createDirectArchive({ clock, tasks: strictTasks(), openStore });
+  return createDirectArchive({ clock, tasks: strictTasks(), openStore, ...limits });
 }
 
 /** Holds the first request with this method and beginning of its key, until `release`. */

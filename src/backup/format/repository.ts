@@ -81,6 +81,8 @@ export class Repository {
   readonly #codec: Codec;
   readonly #project: string;
   readonly #damaged = new Set<string>();
+  /** The target had marks for these at the last `loadDamage`. */
+  #marked = new Set<string>();
   readonly #writing = new Map<string, Promise<void>>();
 
   constructor(objects: TargetObjects, codec: Codec, project: string) {
@@ -252,6 +254,7 @@ export class Repository {
   async loadDamage(): Promise<ReadonlySet<string>> {
     const marked = (await this.objects.list(DAMAGED)).map(({ name }) => name).filter((name) => CHUNK_ID.test(name));
     for (const id of marked) this.#damaged.add(id);
+    this.#marked = new Set(marked);
     return new Set(marked);
   }
 
@@ -299,6 +302,7 @@ export class Repository {
       throw this.#notKept(key);
     }
     this.sentBytes += object.length;
+    this.#marked.delete(id);
     if (this.#damaged.delete(id)) await this.objects.delete(`${DAMAGED}/${id}`);
   }
 
@@ -308,13 +312,16 @@ export class Repository {
     const key = chunkKey(id);
     // A chunk can look fine although its content is lost, as with a bad sector. A needless mark costs one upload.
     const mark = `${DAMAGED}/${id}`;
+    // Each scrub reads the marked chunks, and a bucket with versions would keep every further mark.
+    const isMarked = this.#marked.has(id);
     const object = await this.objects.getChunk(key).catch(async (error: unknown) => {
-      await this.objects.tryMark(mark);
+      // A backup sees by itself that a chunk is archived. Otherwise, the scrubs would mark all old chunks of such a bucket.
+      if (!isMarked && toBlixardError(error).code !== "BACKUP_ARCHIVED") await this.objects.tryMark(mark);
       throw error;
     });
     if (object === undefined) {
       await this.check();
-      await this.objects.tryMark(mark);
+      if (!isMarked) await this.objects.tryMark(mark);
       throw damagedChunk(`${key} is missing`);
     }
     this.receivedBytes += object.length;
@@ -322,7 +329,7 @@ export class Repository {
     if (content !== undefined) return content;
     this.#damaged.add(id);
     // The target may be read-only.
-    await succeeds(this.objects.put(mark, Buffer.alloc(0)));
+    if (!isMarked) await succeeds(this.objects.put(mark, Buffer.alloc(0)));
     throw damagedChunk(`${key} has the wrong checksum`);
   }
 

@@ -20,3 +20,5 @@ export const CONCURRENT_CHUNKS = 8;
 export const CONCURRENT_REQUESTS = 32;
 /** Each one may take minutes, so a check gives up after this many. */
 export const MAXIMUM_READ_ERRORS = 100;
+/** A prune or a scrub has the IDs of about this many chunks in memory. */
+export const CHUNKS_IN_ROUND = 500_000;

@@ -15,11 +15,10 @@ import { chunkKey } from "../format/repository.ts";
 import { createRemover, findHidden, type HiddenObject } from "../stores/hidden-objects.ts";
 import { BACKUPS, CHUNKS, DAMAGED, LOCKS, TEMPORARY_FOLDER } from "../stores/object-store.ts";
 import { keepRecoverable } from "./hidden-backups.ts";
-import { CONCURRENT_CHUNKS, CONCURRENT_REQUESTS, type Job } from "./job.ts";
+import { CHUNKS_IN_ROUND, CONCURRENT_CHUNKS, CONCURRENT_REQUESTS, type Job } from "./job.ts";
 import { type Candidates, keepNeeded } from "./needed-chunks.ts";
 import { LOCK_NAME, takeLock } from "./target-lock.ts";
 
-const CHUNKS_IN_ROUND = 500_000;
 const DELETIONS_IN_BATCH = 256;
 const TEMPORARY_FILE = /^[0-9a-f-]{36}$/;
 const DAY_MS = 24 * 3_600_000;

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { rm, writeFile } from "node:fs/promises";
+import { mkdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test, type TestContext } from "node:test";
 import { BlixardError } from "#base/errors.ts";
@@ -132,4 +132,41 @@ test("a backup repairs a chunk that it has already reused when a scrub finds the
   await writing;
   await assertContent("two", "a b");
   assert.deepEqual(await marks(), []);
+});
+
+test("a large target is read in rounds, which together read each chunk once and find all damage", async (context) => {
+  const { root, write, rot, scrub } = await aScene(context);
+  await write("one", "a b c d");
+  await write("two", "a b e f");
+  await write("whole", "a c");
+  await Promise.all([rot("d"), rot("e")]);
+  // The size of a target is estimated from this folder.
+  await mkdir(join(root, "chunks/00"), { recursive: true });
+  await writeFile(join(root, chunkKey("0".repeat(63) + "1")), "");
+  const read: string[] = [];
+  const record: Intercept = ({ method, key }, proceed) => {
+    if (method === "get") read.push(key);
+    return proceed();
+  };
+  const reader = interceptedArchive(record, { chunksInRound: 64 });
+  const countOf = (key: string): number => read.filter((each) => each === key).length;
+  assert.deepEqual(await scrub(ALL, [], reader), { damaged: ["one", "two"], intact: [] });
+  assert.deepEqual(["a", "b", "c", "d", "e", "f"].map(keyOfChunk).map(countOf), [1, 1, 1, 1, 1, 1]);
+  assert.equal(countOf("backups/one"), 4);
+  assert.deepEqual(await scrub(undefined, ["one", "whole"], reader), { damaged: ["one", "two"], intact: ["whole"] });
+});
+
+test("a scrub marks neither an archived chunk, nor one that has its mark", async (context) => {
+  const { write, rot, scrub } = await aScene(context);
+  await write("archived", "a");
+  await write("rotten", "b");
+  await rot("b");
+  const written: string[] = [];
+  const reader = interceptedArchive(({ method, key }, proceed) => {
+    if (method === "put") written.push(key);
+    return key === keyOfChunk("a") ? Promise.reject(new BlixardError("BACKUP_ARCHIVED", "it is archived")) : proceed();
+  });
+  for (const suspectIds of [[], ["rotten"]])
+    assert.deepEqual(await scrub(ALL, suspectIds, reader), { damaged: ["rotten"], intact: [] });
+  assert.equal(written.length, 1);
 });
