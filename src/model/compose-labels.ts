@@ -2,7 +2,7 @@
 
 /** A VM, a group or a job has its own name in this label. */
 export const SERVICE_LABEL = "compose.service";
-/** A VM or a job with volumes has the name of its stack in this label. */
+/** A VM or a job with volumes has the name of its stack in this label. For backup policies, its volumes have it too. */
 export const DATA_LABEL = "compose.data";
 /** The VM of `compose run` has the name of its stack in this label. */
 export const RUN_LABEL = "compose.run";

@@ -25,15 +25,19 @@ export function idOfUnnamedStack(file: string, { location, repositoryLocation }:
   return `${file}#${location}${repositoryLocation === "" ? "" : `@${repositoryLocation}`}`;
 }
 
+export function isNamedStack(id: string): boolean {
+  return id.startsWith(NAMED);
+}
+
 /** Returns undefined for a stack with a name. */
 export function placeInStackId(id: string): FilePlace | undefined {
-  const [, , location, repositoryLocation = ""] = (!id.startsWith(NAMED) && UNNAMED.exec(id)) || [];
+  const [, , location, repositoryLocation = ""] = (!isNamedStack(id) && UNNAMED.exec(id)) || [];
   return location === undefined ? undefined : { location, repositoryLocation };
 }
 
 /** Returns the name of the set, or else that of the file. */
 export function nameInStackId(id: string): string {
-  return id.startsWith(NAMED) ? id.slice(NAMED.length).replace(/@[0-9a-f]{12}$/, "") : (UNNAMED.exec(id)?.[1] ?? id);
+  return isNamedStack(id) ? id.slice(NAMED.length).replace(/@[0-9a-f]{12}$/, "") : (UNNAMED.exec(id)?.[1] ?? id);
 }
 
 /** The names of objects have `my-app` for a project or a service `My_App`. */

@@ -3,6 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import { type Backup, type BackupReference, BackupReferenceSchema } from "#gen/api/blixard/v1/backup_pb.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { atMost } from "#base/waiting.ts";
+import { isOfVolume } from "#kinds/declared/backup/backup-records.ts";
 import { accessOf } from "#kinds/declared/backup/backup-target.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { BackupCatalog } from "./backup-catalog.ts";
@@ -14,6 +15,7 @@ import {
   findTarget,
   findTargets,
   findUnreadableRival,
+  isOnlyVolumeName,
   listBackups,
   listUnreadable,
 } from "./find-backup.ts";
@@ -80,6 +82,22 @@ export function createFinder({ archive, cache, catalog, clock }: FinderOptions) 
     }
   }
 
+  /**
+   * A volume has backups of its own only while no VM's backup has it. So its name stands for the newest one of either sort.
+   * @param volume the only one to restore. Empty: all that the backup has
+   */
+  async function findForRestore(search: Search, volume: string): Promise<{ backup: Backup; volume: string }> {
+    const name = search.backup?.name ?? "";
+    if (name === "" && volume !== "") return { backup: await findWithVolume(search, volume), volume };
+    const named = await find(search).catch((error: unknown) => {
+      if (!isOnlyVolumeName(listBackups(view(), search.project, search.backup?.target ?? ""), name)) throw error;
+    });
+    const isOfName = named === undefined || (isOfVolume(named) && named.id !== name);
+    return isOfName
+      ? { backup: await findWithVolume(search, name), volume: volume || name }
+      : { backup: named, volume };
+  }
+
   async function requireNewest(found: Backup, backup: BackupReference, signal: AbortSignal): Promise<Backup> {
     const rival = findUnreadableRival(view(), backup, found);
     if (rival === undefined) return found;
@@ -97,5 +115,5 @@ export function createFinder({ archive, cache, catalog, clock }: FinderOptions) 
     return archive.get(accessOf(findTarget(view(), project, target).spec, project), id, { signal });
   }
 
-  return { find, findWithVolume, read, refresh };
+  return { find, findForRestore, findWithVolume, read, refresh };
 }

@@ -18,6 +18,7 @@ import { projectNotFound } from "#model/not-found.ts";
 import { parseProjectName, projectOption } from "#model/project.ts";
 import { resourcesOfVm } from "#model/cluster/vm-resources.ts";
 import { checkHolding } from "#store/cache/check-quota.ts";
+import { findVm } from "#store/cache/find.ts";
 import { projectDirectoryOf } from "#store/cache/project-directory.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { timeFromMessage } from "#wire/common-codec.ts";
@@ -28,8 +29,8 @@ import { refuseWhileRestored } from "../vm/operation-legality.ts";
 import type { BackupCatalog } from "./backup-catalog.ts";
 import { type BackupEnvironment, jobIdOf, newJob } from "./backup-environment.ts";
 import { type BackupFinder, createFinder } from "./backup-finder.ts";
-import { findVolume } from "./detached-volumes.ts";
-import { findNamedVolume, findTarget, findVmWithDisks, listUnreadable } from "./find-backup.ts";
+import { findVolume, hasData } from "./detached-volumes.ts";
+import { findNamedVolume, findTarget, listUnreadable } from "./find-backup.ts";
 import { subjectOfVm, subjectOfVolume } from "./plan-backup.ts";
 import { planFill } from "./plan-fill.ts";
 import { planRequestedRestore, type RestoreOptions } from "./plan-requested-restore.ts";
@@ -150,20 +151,17 @@ async function restore(
     request;
   const source = { ...request, project: chooseSource(options.cache.snapshot(), request) };
   const sourceProject = source.project === project ? "" : source.project;
-  async function plan(): Promise<JobFields> {
-    const isByVolume = volume !== "" && (request.backup?.name ?? "") === "";
-    return {
-      ...fieldsOf(await (isByVolume ? finder.findWithVolume(source, volume) : finder.find(source))),
-      sourceProject,
-    };
-  }
-  async function complete(job: BackupJob): Promise<BackupJob> {
+  async function plan(id: string, created?: BackupJob["created"]): Promise<JobFields> {
+    const found = await finder.findForRestore(source, volume);
+    const fields = { ...fieldsOf(found.backup), sourceProject };
+    const job = newJob({ ...fields, id, project, kind: "restore", created });
     const settings = readSettings(await finder.read({ ...job, project: source.project }, job.backupId, signal));
-    const planned = { ...job, restore: planRequestedRestore(options.cache.snapshot(), job, settings, request) };
-    requireConsent(job, [planned], request);
-    return planned;
+    const choices = { ...request, volume: found.volume };
+    const planned = planRequestedRestore(options.cache.snapshot(), job, settings, choices);
+    requireConsent(job, [{ ...job, restore: planned }], request);
+    return { ...fields, restore: planned };
   }
-  if (request.preview) return complete(newJob({ ...(await plan()), project, kind: "restore" }));
+  if (request.preview) return newJob({ ...(await plan("")), project, kind: "restore" });
   const renamed = Object.entries(volumeNames).map(String).toSorted();
   // Options that release 0.1.0 lacks count only if they are used, so that its requests can be repeated.
   const newer = {
@@ -182,7 +180,7 @@ async function restore(
     replaceVolumes,
     ...newer,
   };
-  return submit(options, "restore", request, content, plan, complete);
+  return submit(options, "restore", request, content, plan);
 }
 
 async function fill(options: BackupRequestsOptions, finder: BackupFinder, request: FillRequest): Promise<BackupJob> {
@@ -213,8 +211,7 @@ async function submit(
   kind: BackupJobKind,
   request: InProject,
   content: object,
-  plan: (jobId: string) => Promise<JobFields>,
-  complete?: (job: BackupJob) => Promise<BackupJob>,
+  plan: (jobId: string, created: BackupJob["created"]) => Promise<JobFields>,
 ): Promise<BackupJob> {
   const { project, signal } = request;
   return admit(options, request, signal, {
@@ -228,8 +225,8 @@ async function submit(
       const planJob = async (): Promise<BackupJob> => {
         requireRoom(options.cache.snapshot(), project);
         const sequence = nextSequence(options.cache.snapshot().backups, project, operation.timeMs);
-        const planned = newJob({ ...(await plan(id)), id, project, kind, sequence, created: changeOf(operation) });
-        return (await complete?.(planned)) ?? planned;
+        const created = changeOf(operation);
+        return newJob({ ...(await plan(id, created)), id, project, kind, sequence, created });
       };
       // A project at its quota must be able to free room.
       const addsRecords = kind !== "delete" && kind !== "prune";
@@ -242,8 +239,10 @@ async function submit(
 
 function planSubject(view: StoreView, name: string, project: string): JobFields {
   const volume = findNamedVolume(view, name, project);
-  if (volume !== undefined && userOf(view, volume) === undefined) {
-    const { state } = statusOfVolume(view, volume);
+  if (volume !== undefined) {
+    const user = userOf(view, volume);
+    if (user !== undefined) refuseWhileRestored("back up", user.vm.intent);
+    const state = hasData(volume) ? statusOfVolume(view, volume).state : "empty";
     if (state === "empty" || state === "lost")
       throw invalid(
         "vm",
@@ -252,7 +251,7 @@ function planSubject(view: StoreView, name: string, project: string): JobFields 
       );
     return subjectOfVolume(volume);
   }
-  const { intent } = findVmWithDisks(view, name, project);
+  const { intent } = findVm(view, name, project);
   refuseWhileRestored("back up", intent);
   return subjectOfVm(intent);
 }

@@ -44,7 +44,7 @@ export function findNamedVolume(view: StoreView, name: string, project: string):
   return view.object(volumeKind, project, name) ?? findVolume(view, project, name);
 }
 
-/** Users also name volumes for a backup or an export. @throws BlixardError VM_NOT_FOUND, INVALID_ARGUMENT */
+/** Users also name volumes for an export. @throws BlixardError VM_NOT_FOUND, INVALID_ARGUMENT */
 export function findVmWithDisks(view: StoreView, name: string, project: string): Vm {
   const volume = findNamedVolume(view, name, project);
   if (volume === undefined) return findVm(view, name, project);
@@ -52,7 +52,7 @@ export function findVmWithDisks(view: StoreView, name: string, project: string):
   if (user !== undefined)
     throw invalid(
       "vm",
-      `${name} is an attached volume, which is backed up and exported with its VM`,
+      `${name} is an attached volume, which is exported with its VM`,
       `Name its VM, ${user.vm.intent.name}.`,
     );
   throw invalid(
@@ -101,6 +101,12 @@ export function findBackup(view: KindView, project: string, reference: Reference
   const found = byId ?? chooseNewest(ofVm, time);
   if (found !== undefined) return found;
   throw backupNotFound(view, project, { ...reference, time: ofVm.length > 0 ? time : undefined }, problems);
+}
+
+/** A VM comes before a volume with the same name. */
+export function isOnlyVolumeName(backups: readonly Backup[], name: string): boolean {
+  const isOfVm = backups.some((backup) => backup.vm === name && !isOfVolume(backup));
+  return !isOfVm && backups.some(({ disks }) => disks.some((disk) => disk.name === name));
 }
 
 /** @param target empty: all of the project */

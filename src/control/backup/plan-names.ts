@@ -16,6 +16,7 @@ import {
 } from "#gen/api/blixard/v1/backup_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { findJobWithVolume } from "#disks/volumes/busy-volumes.ts";
+import { isOfVolume, newest } from "#kinds/declared/backup/backup-records.ts";
 import { userOf, volumeKind, type VolumeObject } from "#kinds/declared/volume.ts";
 import { describe, invalid } from "#model/names.ts";
 import { parseDiskName } from "#model/vm/vm-disk.ts";
@@ -129,8 +130,20 @@ export function describeChanges(view: StoreView, job: RestoreJob, settings: Back
     );
   changes.push(...describeSecrets(job.restore, settings));
   if (vmName === "") return changes;
+  changes.push(...describeNewerVolumes(view, job));
   const image = planImage(view, job, requireVmSettings(settings)).name;
   return image === settings.spec?.image
     ? changes
     : [...changes, `image ${settings.spec?.image} is named ${image} here`];
+}
+
+/** What a VM has written between its last backup and its deletion is only in the backups of its volumes. */
+function describeNewerVolumes({ backups }: StoreView, { targetId, backupId, restore }: RestoreJob): readonly string[] {
+  const listed = [...(backups.inTargets.get(targetId)?.values() ?? [])];
+  return Object.entries(restore.volumes).flatMap(([original, name]) => {
+    const last = newest(listed.filter(({ disks }) => disks.some((disk) => disk.name === original)));
+    if (last === undefined || last.id === backupId || !isOfVolume(last)) return [];
+    const command = original === name ? `volume fill ${name}` : `backup restore ${last.id} --as NAME`;
+    return `volume ${original} has a newer backup of its own, which \`blixard ${command}\` brings back`;
+  });
 }

@@ -63,7 +63,10 @@ export function planAttachments(
     if (next !== undefined) disks.push(withSize(vm, next, Number(volume.spec.sizeBytes)));
     else if (hasArrived(disk)) {
       const secretIds = Object.values(secretIdsOf(view, vm.intent) ?? {});
-      const after = withData(volume, { vmId: "", secretIds, lastVmLabels: { ...vm.intent.spec.labels } });
+      // The run of a job only borrows the volume, so it must not take the volume out of a backup policy.
+      const earlierLabels = vm.intent.owner?.kind === "job" ? dataOf(volume).lastVmLabels : {};
+      const lastVmLabels = { ...vm.intent.spec.labels, ...earlierLabels };
+      const after = withData(volume, { vmId: "", secretIds, lastVmLabels });
       volumes.push({ before: versionedVolume(view, volume), after });
     }
   }

@@ -141,3 +141,15 @@ describe("retention", () => {
     assert.equal(kept([at("03-03T03:00", "failed"), at("03-04T03:00", "failed")], { last: 1 }).length, 2);
   });
 });
+
+describe("a volume that has left its VM", () => {
+  it("keeps its last backup, even if that has failed its test", () => {
+    const backups = [
+      { ...at("03-01T00:00"), volumes: ["tested"] },
+      { ...at("03-02T00:00", "failed"), volumes: ["tested", "untested"] },
+      { ...at("03-03T00:00", "failed"), volumes: ["tested", "untested"] },
+      at("03-04T00:00"),
+    ];
+    assert.deepEqual(kept(backups, { last: 1 }), ["03-04T00:00", "03-03T00:00", "03-01T00:00"]);
+  });
+});

@@ -18,7 +18,7 @@ export interface RetainedBackup {
   readonly sequence: number;
   /** Result of a test of its restore. Undefined: there was none. */
   readonly verified?: "passed" | "failed" | undefined;
-  /** Names of its volumes that still exist. Each keeps its newest good backup, also after it has left the VM. */
+  /** Names of its volumes that still exist. Each keeps its newest good backup, or else its newest, also after it has left the VM. */
   readonly volumes?: readonly string[];
 }
 
@@ -34,7 +34,7 @@ type PeriodRule = (typeof PERIOD_RULES)[number];
  * Returns the IDs of the backups that have expired.
  *
  * Each rule keeps the newest backup of each of its periods; a backup stays if any rule keeps it. Without rules, all stay.
- * A backup that failed its test never takes the place of a good one. It stays only while it is the newest.
+ * A backup that failed its test never takes the place of a good one. It stays only as the newest of its VM or a volume.
  * Backups that are dated in the future count apart from the others, because either group may have the wrong times.
  * The periods that a wrong clock may have added are kept in addition.
  * @param backups complete ones, in any order
@@ -65,8 +65,8 @@ function planGroup(
   if (good.length === 0 || Object.values(retention).every((count) => count === 0)) return [];
   const lastTested = good.find(({ verified }) => verified === "passed");
   const kept = new Set([sorted[0], good[0], lastTested]);
-  for (const name of new Set(good.flatMap(({ volumes = [] }) => volumes)))
-    kept.add(good.find(({ volumes }) => volumes?.includes(name)));
+  for (const name of new Set(sorted.flatMap(({ volumes = [] }) => volumes)))
+    kept.add([...good, ...sorted].find(({ volumes }) => volumes?.includes(name)));
   const localTimeMs = localTimeIn(timeZone);
   // A clock that goes back adds a period too. It leaves a backup that is dated after the next one.
   const stepsBack = good.filter(({ timeMs }, index) => isInFuture(timeMs, good[index - 1]?.timeMs ?? Infinity)).length;

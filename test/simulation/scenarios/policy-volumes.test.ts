@@ -2,19 +2,25 @@
 import assert from "node:assert/strict";
 import { BackupPolicyService } from "#gen/api/blixard/v1/backup_policy_pb.ts";
 import { JobService } from "#gen/api/blixard/v1/job_pb.ts";
+import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { VolumeService } from "#gen/api/blixard/v1/volume_pb.ts";
+import { isDamaged } from "#kinds/declared/backup/backup-records.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
+import { giveUp } from "../workload/permits.ts";
 import { OPERATOR } from "../world/cluster.ts";
-import { addTarget, DAY_MS, skipTime, TRANSFER_MS } from "./backup-steps.ts";
+import { filesIn, table } from "./apply-steps.ts";
+import { addTarget, DAY_MS, MINUTE_MS, skipTime, TRANSFER_MS } from "./backup-steps.ts";
+import { saveStore } from "./recovery.ts";
 import { startWeb } from "./release-steps.ts";
 import { type Scene, scenario } from "./scene.ts";
 import { secrets, setPassword } from "./secret-steps.ts";
 
 const ONE = { nodes: 1 };
+const KEY = "k".repeat(44);
 const labels = { tier: "db" };
 
 async function withNightlyPolicy(scene: Scene, settings: object = {}) {
-  const backups = await addTarget(scene, { key: "k".repeat(44) });
+  const backups = await addTarget(scene, { key: KEY });
   await backups.addPolicy({ schedule: "@daily", select: ["tier=db"], noScrub: true, ...settings });
   const activeJobs = () => [...scene.cluster.view().backups.activeJobs.values()];
 
@@ -42,7 +48,7 @@ async function withNightlyPolicy(scene: Scene, settings: object = {}) {
 }
 
 /** The job `report` has the volume `data`. A run lasts until the story ends it. */
-async function addJob(scene: Scene) {
+async function addJob(scene: Scene, ownLabels: Record<string, string> = labels) {
   const jobs = scene.client(JobService);
   await setPassword(scene, "create", "first");
   const spec = {
@@ -50,7 +56,7 @@ async function addJob(scene: Scene) {
     onDemand: true,
     timeLimit: { seconds: 2_000_000n },
   };
-  await jobs.createJob({ name: "report", labels, spec });
+  await jobs.createJob({ name: "report", labels: ownLabels, spec });
   return {
     jobs,
     async run(): Promise<void> {
@@ -193,4 +199,138 @@ scenario("neither a fill nor an operator's change of labels takes a volume out o
     code: "PERMISSION_DENIED",
     message: /take volume own out of backup policy often/,
   });
+});
+
+scenario("a job that borrows a volume does not take it out of its policy", ONE, async (scene) => {
+  const { addVolume, night, untilQuiet } = await withNightlyPolicy(scene);
+  await addVolume("data");
+  await scene.createVm("db", { labels, volumes: ["data"] });
+  await scene.purge("db");
+  const { run, end } = await addJob(scene, { tier: "batch" });
+  await run();
+  await scene.settle(end()).then(untilQuiet);
+  assert.deepEqual(await night(), ["data"]);
+});
+
+scenario("a job that runs each minute neither starves nor multiplies slower backups", ONE, async (scene) => {
+  const { stored, addPolicy, listJobs } = await addTarget(scene);
+  scene.cluster.targets.durationOf = (work) => (work === "transfer" ? 70_000 : 10);
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE } });
+  const spec = { vm: { image: "small", volumes: ["data"] }, schedule: "* * * * *", timeLimit: { seconds: 50n } };
+  await scene.client(JobService).createJob({ name: "report", spec });
+  await addPolicy({ schedule: "*/3 * * * *", noScrub: true });
+  await scene.pass(12 * MINUTE_MS);
+  const backups = (await listJobs()).filter(({ kind }) => kind === "backup");
+  assert.deepEqual(
+    backups.flatMap(({ failure }) => failure?.message ?? []),
+    [],
+  );
+  assert.ok(stored.size === 3 || stored.size === 4, `the policy has made ${stored.size} backups`);
+  assert.deepEqual(new Set(stored.values().map(({ vmName }) => vmName)), new Set(["data"]));
+  assert.ok(scene.boots >= 11, "no run was held up");
+});
+
+scenario("the policy of a stack covers its volumes, whatever their last VM was", ONE, async (scene) => {
+  const { night } = await withNightlyPolicy(scene, { select: ["compose.data=shop"] });
+  const { apply } = filesIn(scene);
+  // Like a volume that release 0.2.0 has detached, it learns no label from its VM.
+  await apply(table("volume", "data", { size: "1MiB" }) + table("vm", "db", { volumes: ["data"] }));
+  await apply(table("volume", "other", { size: "1MiB" }) + table("vm", "web", { volumes: ["other"] }), { set: "blog" });
+  await apply(table("vm", "db"), { deleteDisks: false });
+  await scene.pass();
+  assert.deepEqual(await night(), ["data"]);
+});
+
+scenario("the name of a volume stands for its newest backup, also if that is one of a VM", ONE, async (scene) => {
+  const { addVolume, night, newest, restore, result } = await withNightlyPolicy(scene);
+  await addVolume("data");
+  await scene.createVm("db", { labels, volumes: ["data"] });
+  await night();
+  assert.equal(await result(await restore("data", "first")), "succeeded");
+  await scene.purge("db");
+  assert.deepEqual(await night(), ["data"]);
+  await scene.createVm("db", { labels, volumes: ["data"] });
+  assert.deepEqual(await night(), ["db"]);
+  assert.equal(await result(await restore("data", "copy")), "succeeded");
+  await scene.createVm("reader", { volumes: ["copy"] });
+  assert.deepEqual([await scene.vmNames(), scene.foundOn("copy")], [["db", "reader"], newest().contents.get("data")]);
+});
+
+scenario(
+  "a new cluster restores a single volume with its secret, and a restore of its VM names it",
+  ONE,
+  async (scene) => {
+    const forget = await saveStore(scene);
+    const first = await withNightlyPolicy(scene);
+    await first.addVolume("data", { owner: "shop" });
+    await setPassword(scene, "create", "first");
+    await scene.createVm("db", { labels, secrets, volumes: ["data"] });
+    await first.night();
+    await scene.purge("db");
+    assert.deepEqual(await first.night(), ["data"]);
+    const content = first.newest().contents.get("data");
+    giveUp([...scene.ledger.disks.values()]);
+    await scene.volumes.deleteVolume({ name: "data" });
+    await scene.settle(scene.client(TrashService).purgeFromTrash({ item: "data" }));
+    await forget();
+    for (const [id, backup] of first.stored) first.stored.set(id, { ...backup, clusterId: "first" });
+    for (const machine of scene.machines) machine.start();
+    await scene.pass();
+
+    const { api, restore, result } = await addTarget(scene, { key: KEY });
+    const preview = await api.restoreBackup({ backup: { name: "db" }, preview: true });
+    assert.match(preview.restore?.changes.join() ?? "", /data has a newer backup of its own, .*volume fill data/);
+    assert.equal(await result(await restore("data", "")), "succeeded");
+    assert.deepEqual((await scene.volumes.getVolume({ name: "data" })).metadata?.labels, { owner: "shop" });
+    await scene.createVm("db", { secrets, volumes: ["data"] });
+    await scene.expectVm("db", { state: "running" });
+    assert.equal(scene.foundOn("data"), content);
+  },
+);
+
+scenario("volumes are backed up and repaired after a move and a failover", { servers: 3 }, async (scene) => {
+  const { api, addPolicy, make, restore, result, stored, untilQuiet } = await addTarget(scene);
+  const pause = (paused: boolean) =>
+    scene
+      .client(BackupPolicyService)
+      .updateBackupPolicy({ name: "often", ...(paused ? { spec: { paused } } : { resetFields: ["paused"] }) });
+  const newestOf = (name: string) => api.getBackup({ backup: { name } });
+  await scene.volumes.createVolume({ name: "uploads", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
+  await scene.createVm("shop", { volumes: ["uploads"] });
+  await scene.settle(scene.vms.migrateVm({ vm: "shop" }));
+  const lost = await scene.machineOf("shop");
+  lost.powerOff();
+  await scene.pass();
+  assert.notEqual(await scene.machineOf("shop"), lost);
+  assert.equal(await result(await restore((await make("shop")).id, "again")), "succeeded");
+  await scene.pass();
+  await scene.change("delete", "again");
+
+  const names = ["uploads", "uploads-2"];
+  for (const name of names) await scene.volumes.updateVolume({ name, labels });
+  await addPolicy({ select: ["tier=db"] });
+  await scene.until("both backups", () => stored.size === 3);
+  await pause(true).then(untilQuiet);
+  const [attached = "", detached = ""] = await Array.fromAsync(names, async (name) => (await newestOf(name)).id);
+  // Only the detached volume still has what has rotted.
+  scene.cluster.targets.rot.push(
+    { backupIds: new Set([attached]), share: 0 },
+    { backupIds: new Set([detached]), share: 0, stillIn: "uploads-2" },
+  );
+  for (const name of names) assert.equal(await result(await api.verifyBackup({ backup: { name } })), "BACKUP_DAMAGED");
+  await pause(false);
+  await scene.until("the repair", async () => (await newestOf(detached)).dataCheck?.failure === "");
+  await scene.until("a new backup", async () => (await newestOf("uploads")).id !== attached);
+  await pause(true);
+  assert.ok(isDamaged(await newestOf(attached)));
+  // The problem advises this command.
+  const last = await make("uploads");
+
+  assert.equal(await result(await restore("uploads", "attached")), "succeeded");
+  assert.equal(await result(await restore(detached, "detached")), "succeeded");
+  await scene.createVm("reader", { volumes: ["attached", "detached"] });
+  assert.deepEqual(
+    [scene.foundOn("attached"), scene.foundOn("detached")],
+    [last.contents.get("uploads"), stored.get(detached)?.contents.get("uploads-2")],
+  );
 });

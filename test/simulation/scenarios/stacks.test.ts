@@ -20,6 +20,7 @@ import { entryText } from "#view/log/log-texts.ts";
 import { importRequests } from "../workload/object-operations.ts";
 import { runPrograms } from "../world/run-programs.ts";
 import { filesIn } from "./apply-steps.ts";
+import { addTarget, DAY_MS, skipTime } from "./backup-steps.ts";
 import { type Scene, scenario } from "./scene.ts";
 
 const ONE = { nodes: 1 };
@@ -164,4 +165,24 @@ scenario("a stack can be taken down without its file, wholly or in part, and kee
   ]);
   assert.deepEqual(await states(), ["nginx  absent", "my_web  absent", "worker  absent", "report  absent"]);
   assert.ok(!(await up(SHOP)).done.some((change) => change.includes("volume")));
+});
+
+scenario("backups go on after `compose down`, and for a volume that has left the file", ONE, async (scene) => {
+  const { up, down } = await startShop(scene);
+  const { stored, untilQuiet } = await addTarget(scene);
+  const text = SHOP.replace("copies: 1", 'copies: 1, backup: { target: nas, schedule: "@daily" }');
+  async function night(): Promise<readonly string[]> {
+    const { size } = stored;
+    skipTime(scene, DAY_MS);
+    await scene.pass().then(untilQuiet);
+    return [...stored.values().drop(size)].map(({ vmName }) => vmName);
+  }
+  await up(text);
+  assert.equal((await down()).result, "succeeded");
+  assert.deepEqual(await night(), ["shop-media"]);
+  await up(text);
+  assert.deepEqual(await night(), ["shop-nginx"]);
+  await down();
+  await up(text.replaceAll(/, volumes: \[.*\]|^volumes: .*/gm, ""));
+  assert.deepEqual(await night(), ["shop-media"]);
 });

@@ -17,10 +17,10 @@ import { backupArgument, choiceOptions, referenceOf, targetOption } from "./back
 import { reportJob } from "./jobs.ts";
 
 export const backupCreate = defineCommand({
-  summary: "Backs up a VM while it runs, or a detached volume.",
+  summary: "Backs up a VM while it runs, or a single volume.",
   description:
     "A backup has the VM's settings, its image, and all its disks and volumes at one moment. Its volumes cannot be detached until the job has ended. No policy deletes it.",
-  arguments: { vm: { ...vmArgument, description: "Name or ID of a VM, or of a detached volume." } },
+  arguments: { vm: { ...vmArgument, description: "Name or ID of a VM, or of a volume." } },
   options: { target: targetOption("Target of the backup (default: the project's only one)."), ...operationOptions },
   examples: { "Back up a VM now": "blixard backup create db --target offsite --wait" },
   async run(context, { vm }, { target = "", operationId = "", ...options }) {

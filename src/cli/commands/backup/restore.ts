@@ -15,7 +15,7 @@ import { followJob, printJob } from "./jobs.ts";
 export const backupRestore = defineCommand({
   summary: "Creates a VM or a volume from a backup.",
   description:
-    "It never replaces a VM. Volumes get their names from the backup, and fill empty volumes with these names. If a name is taken, a VM that is restored with --as gets a volume such as pgdata-2. The command prints every name that changes. The image and the secrets are restored too, if the project lacks them. If a secret has another value, the VM gets that of the backup under a name such as db-password-2. While the original VM exists, the new one gets other host ports and another MAC address.",
+    "It never replaces a VM. The name of a volume stands for the newest backup that has it, and restores only that volume. Volumes get their names from the backup, and fill empty volumes with these names. If a name is taken, a VM that is restored with --as gets a volume such as pgdata-2. The command prints every name that changes. The image and the secrets are restored too, if the project lacks them. If a secret has another value, the VM gets that of the backup under a name such as db-password-2. While the original VM exists, the new one gets other host ports and another MAC address.",
   arguments: { backup: backupArgument },
   options: {
     as: textOption(

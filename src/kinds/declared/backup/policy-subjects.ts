@@ -8,8 +8,10 @@ import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { BackupPolicy } from "#gen/api/blixard/v1/backup_policy_pb.ts";
 import { isInFuture } from "#base/clock.ts";
 import { isWanted, wantedVolumesOf } from "#disks/rules/vm-volumes.ts";
+import { DATA_LABEL } from "#model/compose-labels.ts";
 import { readSelector } from "#model/network/network-texts.ts";
 import { selects } from "#model/network/plan-connection.ts";
+import { isNamedStack, nameInStackId } from "#model/stack.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import type { Vm } from "#model/vm/vm.ts";
@@ -69,7 +71,8 @@ function selectedVolumes(view: KindView, policy: Policy, selectedVmIds: Readonly
   const owners = labelsOfOwners(view, project);
   const restored = namesInRestores(view, project);
   return view.objects(volumeKind, { project }).filter((volume) => {
-    const { name, labels: own } = volume.metadata;
+    const { name } = volume.metadata;
+    const own = ownLabelsOf(volume);
     const { hasData, lastVmLabels } = dataOf(volume);
     if (!hasData || restored.has(name)) return false;
     const user = userOf(view, volume);
@@ -83,6 +86,14 @@ function selectedVolumes(view: KindView, policy: Policy, selectedVmIds: Readonly
     const isSelected = holders.some((labels) => selects(selector, labels) || selects(selector, { ...labels, ...own }));
     return isSelected && statusOfVolume(view, volume).state !== "lost";
   });
+}
+
+/**
+ * The policy of a Compose file selects the label with its stack's name. It covers every volume of the stack, also one that
+ * the file no longer has, or whose last VM is unknown because release 0.2.0 has detached it.
+ */
+function ownLabelsOf({ metadata: { labels, appliedFrom } }: VolumeObject): Labels {
+  return isNamedStack(appliedFrom) ? { [DATA_LABEL]: nameInStackId(appliedFrom), ...labels } : labels;
 }
 
 /** Returns the labels that groups and jobs give their VMs, by the names of their volumes. */

@@ -830,7 +830,7 @@ export const ReplacedVolumeSchema: GenMessage<ReplacedVolume> = /*@__PURE__*/
  */
 export type CreateBackupRequest = Message<"blixard.v1.CreateBackupRequest"> & {
   /**
-   * The name or the ID of a VM, or else of a detached volume.
+   * The name or the ID of a VM, or else of a volume.
    *
    * @generated from field: string vm = 1;
    */

@@ -172,6 +172,7 @@ export type VolumeAssigned = Message<"blixard.v1.VolumeAssigned"> & {
 
   /**
    * The VM that last gave it up had these labels. Backup policies that select them keep backing it up.
+   * The run of a job only adds labels.
    *
    * @generated from field: map<string, string> last_vm_labels = 70;
    */
