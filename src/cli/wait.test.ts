@@ -39,7 +39,10 @@ function acceptAll({ methods }: DescService, response: object) {
 
 const entries = Object.entries(allCommands);
 const commands = await Promise.all(entries.map(async ([name, load]) => ({ name, ...(await load()) })));
-const waiting = commands.filter(({ name, options }) => "wait" in options || name.endsWith(" wait"));
+// The options and the exit codes of `blixard compose` are those of Docker Compose.
+const waiting = commands.filter(
+  ({ name, options }) => !name.startsWith("compose ") && ("wait" in options || name.endsWith(" wait")),
+);
 
 describe(
   "every command that waits has the same options, and ends with 3 if the node goes silent",
