@@ -54,6 +54,8 @@ The service \`db\` of the Compose project \`shop\` runs as \`shop-db\`, and is \
 | \`always\`, \`daily\`, \`weekly\`, \`every_12h\` | the registry's | pulled if the registry has it, or else built |
 | \`never\`, \`build\` | the image on this machine, or else a refusal | built |
 
+The image \`postgres:17\` of the project \`shop\` is called \`shop-postgres\`. With two tags of one repository, a new image also gets the name of its first service, as in \`shop-postgres-archive\`. An image that the stack has pulled keeps its name, so that its services keep running.
+
 Your own image is one that Docker, Podman or buildah has, and the registry lacks. Unlike in Compose, an old copy of the registry's image on your machine does not hold the cluster back. Each \`apply\` and \`diff\` repeats a build, as \`docker compose up --build\` does.
 
 If the cluster has pulled an image and its registry cannot be asked, \`apply\` and \`diff\` fail. The error names the digest with which they work without the registry. [Images](../how-to/images.md#reach-a-registry) describes logins, certificates and mirrors.

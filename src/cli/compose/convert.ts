@@ -24,9 +24,10 @@ export interface Conversion {
   /** Has the notes that an apply shows only once, each with a text that stays the same when its line moves. */
   readonly explanations: ReadonlyMap<string, string>;
   readonly services: readonly StackService[];
-  /** See `Translation` for these two. */
+  /** See `Translation` for these three. */
   readonly prefix: string;
   readonly addresses: ReadonlySet<string>;
+  readonly needsImageVolumes: boolean;
 }
 
 /** @throws ConfigError with all problems */
@@ -74,6 +75,7 @@ export function convertCompose(request: ProjectRequest, options: TranslationOpti
     paths: project.paths,
     prefix: translation.prefix,
     addresses: translation.addresses,
+    needsImageVolumes: translation.needsImageVolumes,
     services: translated.services,
     explanations: new Map(explanations.map((note) => [formatProblem(note), `${note.key} ${note.message}`])),
     notes: [...report.notes.toSorted(byPlace).map(formatProblem), ...warnings],

@@ -64,7 +64,7 @@ export async function findStack(
   const place = path === STANDARD_INPUT ? placeOfInput : await findPlace(path, false, movedTo);
   const compose = {
     nameSource: nameSources[loaded.nameSource],
-    folderId: await identifyFolder(loaded.directory),
+    folderId: identifyFolder(loaded.directory),
     guessedName: loaded.nameSource === "folder" ? loaded.name : "",
   };
   function headerFor(name: string): ApplyHeader {

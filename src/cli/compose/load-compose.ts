@@ -3,6 +3,7 @@ import type { ApplyProblem } from "#gen/api/blixard/v1/apply_pb.ts";
 import { VolumeService } from "#gen/api/blixard/v1/volume_pb.ts";
 import { describe, listFirst } from "#model/names.ts";
 import { comparableName } from "#model/stack.ts";
+import { listImages } from "../client/list-images.ts";
 import type { CommandContext } from "../context.ts";
 import { shortHash } from "../file/file-place.ts";
 import { moveToProject } from "../file/move-to-project.ts";
@@ -59,8 +60,11 @@ export async function loadCompose(
       loaded: { files, movedTo, ...selectServices({ ...conversion, tables: all }, found.services, selection) },
     };
   }
-  const volumes = await listStoredVolumes(context.node.client(VolumeService), found.project);
-  const plain = { isPrinted: false, reachesLan: true, stack: found.stack, volumes };
+  const [volumes, images] = await Promise.all([
+    listStoredVolumes(context.node.client(VolumeService), found.project),
+    found.stack === undefined ? [] : listImages(context.node, found.project),
+  ]);
+  const plain = { isPrinted: false, reachesLan: true, readsImages: true, stack: found.stack, volumes, images };
   const first = convert(plain);
   const { tables } = first.loaded;
   const { addresses } = first.conversion;
@@ -90,6 +94,7 @@ export async function loadCompose(
   await printNotes(conversion.notes, conversion);
   if (isDenied) await printNotes([NO_LAN], { explanations: new Map([[NO_LAN, NO_LAN]]) });
   async function withImageVolumes(imageVolumes: ReadonlyMap<string, readonly string[]>) {
+    if (!conversion.needsImageVolumes && imageVolumes.values().every(({ length }) => length === 0)) return undefined;
     const next = convert({ ...options, imageVolumes });
     await printNotes(
       next.conversion.notes.filter((note) => !conversion.notes.includes(note)),

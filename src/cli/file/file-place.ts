@@ -1,9 +1,10 @@
 /** Says where a file is, in the forms by which the cluster recognises its stack. */
 import { hash } from "node:crypto";
-import { stat } from "node:fs/promises";
+import { statSync } from "node:fs";
 import { hostname } from "node:os";
 import { basename, dirname, resolve } from "node:path";
 import type { ApplyHeader } from "#gen/api/blixard/v1/apply_pb.ts";
+import { unlessThrown } from "#base/errors.ts";
 import { hasControlCharacter } from "#model/names.ts";
 import { findRepositoryPath } from "./repository-path.ts";
 
@@ -48,7 +49,7 @@ export async function findPlace(given: string, isFolder: boolean, movedTo: strin
  * A folder keeps its inode when it is renamed or moved within its file system. A later folder may get the same number, so
  * the result is empty unless the file system also records the time of creation.
  */
-export async function identifyFolder(path: string): Promise<string> {
-  const { ino, birthtimeNs = 0n } = (await stat(path, { bigint: true }).catch(() => undefined)) ?? {};
+export function identifyFolder(path: string): string {
+  const { ino, birthtimeNs = 0n } = unlessThrown(() => statSync(path, { bigint: true })) ?? {};
   return birthtimeNs === 0n ? "" : shortHash(`${hostname()}:${ino}:${birthtimeNs}`);
 }

@@ -78,10 +78,13 @@ export interface LoadedFiles {
   readonly header?: ApplyHeader;
   /** The VMs, groups and jobs of the services that the apply prepares. See `ServiceSelection`. */
   readonly preparedTables?: readonly Table[];
-  /** Translates Compose files again, with the folders that each image declares with `VOLUME`. @throws ConfigError */
+  /**
+   * Translates Compose files again, with the folders that each image declares with `VOLUME`. Undefined: nothing changes.
+   * @throws ConfigError
+   */
   readonly withImageVolumes?: (
     folders: ReadonlyMap<string, readonly string[]>,
-  ) => Promise<Pick<LoadedFiles, "files" | "tables" | "services" | "preparedTables">>;
+  ) => Promise<Pick<LoadedFiles, "files" | "tables" | "services" | "preparedTables"> | undefined>;
   /** It is set if the files were written for another project. */
   readonly movedTo?: string | undefined;
   readonly files: readonly ParsedFile[];

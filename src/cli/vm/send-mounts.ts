@@ -39,7 +39,7 @@ export async function sendMounts(context: CommandContext, mounts: readonly FileM
     if (stored.has(digest)) continue;
     const operationId = context.io.randomHex(16);
     const { image } = await waitForAnswer(context, mount.path, (call) =>
-      images.importImage(messagesOf(mount, operationId), call),
+      images.importImage(archiveMessagesOf(mount, operationId), call),
     ).catch((error: unknown) => {
       // The node has got another number of bytes than were announced.
       throw fromRpcError(error).code === "IMAGE_INVALID" ? hasChanged(mount, error) : error;
@@ -55,7 +55,7 @@ function hasChanged({ source }: FileMount, cause?: unknown): BlixardError {
   });
 }
 
-async function* messagesOf({ source = "", archive, entries: [whole] }: FileMount, operationId: string) {
+export async function* archiveMessagesOf({ source = "", archive, entries: [whole] }: FileMount, operationId: string) {
   if (archive === undefined || whole === undefined) return;
   const files = [{ role: ImageFileRole.FILES, sizeBytes: BigInt(archive.sizeBytes) }];
   yield { message: { case: "header", value: { files, operationId } } } as const;

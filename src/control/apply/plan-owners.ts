@@ -8,6 +8,7 @@ import {
   type GroupVersion,
   ReleaseState,
 } from "#gen/api/blixard/v1/group_pb.ts";
+import { BlixardError } from "#base/errors.ts";
 import { hasSameContent } from "#base/same-content.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
@@ -18,7 +19,7 @@ import { serviceKind, serviceOf } from "#kinds/declared/network/service.ts";
 import { servicesOfPinned } from "#kinds/declared/network/vm-services.ts";
 import { claimOfVolume } from "#kinds/declared/vm-links.ts";
 import { changedVmFields, findPinnedImage, readGivenVm, templateOf, vmOf } from "#kinds/vm-settings.ts";
-import { volumeKind } from "#kinds/declared/volume.ts";
+import { userOf, volumeKind } from "#kinds/declared/volume.ts";
 import { fitToImage } from "#model/image/vm-from-image.ts";
 import type { NetworkService } from "#model/network/network.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
@@ -221,13 +222,38 @@ export function withMembers(planning: Planning, transition: Transition, group: O
   };
 }
 
+/** That VM is usually the same one under its earlier name, and nobody should detach a volume by hand for that. */
+export function refuseVolumesOfUndeclared(
+  planning: Planning,
+  { project }: ObjectName,
+  { volumes }: { readonly volumes: readonly string[] },
+): void {
+  const { view, header, appliedFrom, isInApply } = planning;
+  if (header.prune || appliedFrom === "") return;
+  for (const { name } of volumes.map(splitVolume)) {
+    const volume = view.object(volumeKind, project, name);
+    const holder = volume && userOf(view, volume)?.vm.intent;
+    if (holder?.appliedFrom !== appliedFrom || isInApply({ ...holder, kind: "vm" })) continue;
+    throw new BlixardError(
+      "OBJECT_IN_USE",
+      `VM ${holder.name}, which is no longer declared, still has volume ${name}`,
+      {
+        field: "spec.volumes",
+        hint: "Add --prune to delete that VM. The volume keeps its data.",
+      },
+    );
+  }
+}
+
 /** A run cannot begin while a VM has its volume. So if the apply deletes that VM, it must not wait for the run first. */
-export function withVolumesOfRuns({ leavingVms }: Planning, transition: Transition, job: ObjectOf): Transition {
+export function withVolumesOfRuns(planning: Planning, transition: Transition, job: ObjectOf): Transition {
   const { project } = job.metadata;
-  const held = leavingVms
+  const vm = vmOf(job.spec);
+  if (vm !== undefined && transition.step !== undefined) refuseVolumesOfUndeclared(planning, transition, vm);
+  const held = planning.leavingVms
     .filter(({ intent }) => intent.project === project && intent.owner?.kind !== transition.kind)
     .flatMap(({ intent }) => volumeNamesOf(intent.spec));
-  const needed = volumeNamesOf(vmOf(job.spec)).filter((name) => held.includes(name));
+  const needed = volumeNamesOf(vm).filter((name) => held.includes(name));
   return { ...transition, borrowed: needed.map((name) => claimOfVolume(project, name)) };
 }
 

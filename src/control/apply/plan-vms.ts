@@ -7,7 +7,7 @@ import {
   type VmDeclaration,
   VmDeclarationSchema,
 } from "#gen/api/blixard/v1/apply_pb.ts";
-import { BlixardError, unlessThrown } from "#base/errors.ts";
+import { unlessThrown } from "#base/errors.ts";
 import { refuseBusyVolumes } from "#disks/volumes/busy-volumes.ts";
 import { type ObjectName, pathOf } from "#kinds/kind.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
@@ -39,6 +39,7 @@ import {
 } from "../vm/plan-vm-update.ts";
 import { checkUserData } from "../vm/user-data.ts";
 import { findUsedImage } from "./plan-images.ts";
+import { refuseVolumesOfUndeclared } from "./plan-owners.ts";
 import { heldByVm, wantedByVm } from "./claims.ts";
 import { findOwnNeeds, preemptionsOfVm } from "./give-way.ts";
 import { growthBetween } from "./pools.ts";
@@ -56,7 +57,7 @@ import {
 } from "./steps.ts";
 import { hideCommands } from "../secret/shown-texts.ts";
 import { changedVariables, sourcesOf } from "./variables.ts";
-import { userOf, volumeKind } from "#kinds/declared/volume.ts";
+import { volumeKind } from "#kinds/declared/volume.ts";
 import { findWantedVolume, type GivesWay, withVolumes } from "#disks/volumes/volume-changes.ts";
 import { requireMountableSize, splitVolume } from "#model/vm/vm-disk.ts";
 import { pinPrograms } from "#model/image/program-images.ts";
@@ -109,25 +110,6 @@ export function createVmPlanner(common: Planning): (target: DeclaredObject) => T
     if (!needsNode || !planning.header.deferPruning) return transition;
     return { ...transition, displaced: namesOf(findDisplaced(planning, vm, vm.intent)) };
   };
-}
-
-/** That VM is usually the same one under its earlier name, and nobody should detach a volume by hand for that. */
-function refuseVolumesOfUndeclared(planning: Planning, { project }: ObjectName, { volumes }: VmSpecValues): void {
-  const { view, header, appliedFrom, isInApply } = planning;
-  if (header.prune || appliedFrom === "") return;
-  for (const { name } of volumes.map(splitVolume)) {
-    const volume = view.object(volumeKind, project, name);
-    const holder = volume && userOf(view, volume)?.vm.intent;
-    if (holder?.appliedFrom !== appliedFrom || isInApply({ ...holder, kind: "vm" })) continue;
-    throw new BlixardError(
-      "OBJECT_IN_USE",
-      `VM ${holder.name}, which is no longer declared, still has volume ${name}`,
-      {
-        field: "spec.volumes",
-        hint: "Add --prune to delete that VM. The volume keeps its data.",
-      },
-    );
-  }
 }
 
 /** Returns the leaving VMs without which the VM fits: on its own nodes, or else on the node where the fewest must go. */

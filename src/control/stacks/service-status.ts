@@ -60,7 +60,7 @@ export function statusOfService(
     ports: portsOf(workload, members).filter(({ targetPort, protocol }) =>
       isOwn(({ targetPorts }) => targetPorts.includes(`${targetPort}/${protocol}`)),
     ),
-    urls: routes.map(({ spec }) => urlOf(spec, urlPortOf(view, spec))),
+    urls: routes.map(({ spec }) => urlOf(spec, urlPortOf(view, spec))).toSorted(),
   });
 }
 

@@ -28,6 +28,7 @@ import {
 import { requestFieldName, type VmFieldName, vmFields, type VmSpecValues } from "#model/vm/vm-fields.ts";
 import type { Vm, VmIntent, VmSettings } from "#model/vm/vm.ts";
 import { refusePastLifetime } from "#model/vm/vm-lifetime.ts";
+import { withoutPatience } from "#model/vm/ready-patience.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { neighbourOf } from "#store/cache/vm-index.ts";
 import {
@@ -128,6 +129,14 @@ export function selectImmediate(fields: readonly VmFieldName[], vm: Vm, next: Vm
   const atOnce = fields.filter(
     (name) => costOf(name, vm.intent, next) === "at-once" && !(name === "disks" && keepsDisks),
   );
+  // A service of Compose loses its patience when another one begins to wait for it, and must not restart for that.
+  const felt = differingWithImage(
+    { ...vm.intent, spec: withoutPatience(vm.intent.spec) },
+    { ...next, spec: withoutPatience(next.spec) },
+  );
+  const hasPassed = vm.status.readiness === "guest" && vm.status.state === "running";
+  if (hasPassed && felt.every((name) => atOnce.includes(name) && name !== "disks"))
+    return fields.filter((name) => atOnce.includes(name) || name === "readyPatienceMs" || name === "programs");
   if (!atOnce.includes("disks") || vm.intent.spec.onNodeLoss === "hold") return atOnce;
   // From the moment that it has a persistent disk, the VM must not start elsewhere without its user's consent.
   return fields.filter((name) => atOnce.includes(name) || name === "onNodeLoss" || name === "acceptDiskLoss");

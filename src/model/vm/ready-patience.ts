@@ -14,3 +14,8 @@ export function provesCheck({ intent: { spec }, status }: Vm): boolean {
 export function hasPatience(spec: VmSpec): boolean {
   return [spec, ...spec.programs].some(({ readyPatienceMs }) => readyPatienceMs > 0);
 }
+
+/** Returns the settings without any patience. A guest that has passed its checks would be the same with them. */
+export function withoutPatience(spec: VmSpec): VmSpec {
+  return { ...spec, readyPatienceMs: 0, programs: spec.programs.map((each) => ({ ...each, readyPatienceMs: 0 })) };
+}

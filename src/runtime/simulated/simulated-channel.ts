@@ -216,7 +216,8 @@ function createFiles(clock: Clock, secrets: SecretValues): GuestFiles {
   }
 
   makeDirectory("/tmp", 0o1777);
-  for (const [path, value] of Object.entries(secrets).filter(([target]) => isFileTarget(target))) {
+  // These are the files of the main program. The targets of the others begin with their names.
+  for (const [path, value] of Object.entries(secrets).filter(([target]) => posix.isAbsolute(target))) {
     makeDirectory(posix.dirname(path), 0o755);
     if (!entries.has(path)) put(path, { kind: "file", mode: 0o400, content: Buffer.from(value) });
   }

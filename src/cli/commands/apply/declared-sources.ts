@@ -1,8 +1,7 @@
 /** The images that an apply declares, each with the version that the cluster has. */
-import { type Image, ImageService, type ImageSource } from "#gen/api/blixard/v1/image_pb.ts";
+import type { Image, ImageSource } from "#gen/api/blixard/v1/image_pb.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
-import { fromRpcError } from "#wire/rpc-error.ts";
-import { pagesOf } from "../../client/node-connection.ts";
+import { listImages } from "../../client/list-images.ts";
 import type { CommandContext } from "../../context.ts";
 import type { LoadedFiles, Table } from "../../file/read-file.ts";
 import { isContainerImageName, withoutScheme } from "../../registry/image-name.ts";
@@ -30,19 +29,10 @@ export async function listDeclaredSources(
   for (const [index, table] of tables.entries()) {
     const { content, name, project } = table.declaration;
     if (content.case !== "image") continue;
-    const images = await lists.getOrInsertComputed(project, () => listImages(context, project));
+    const images = await lists.getOrInsertComputed(project, () => listImages(context.node, project));
     declared.push({ table, index, source: content.value, stored: images.find((each) => each.name === name) });
   }
   return declared;
-}
-
-async function listImages({ node }: CommandContext, project: string): Promise<readonly Image[]> {
-  const pages = await pagesOf(node.client(ImageService).listImages, { project }).catch((error: unknown) => {
-    // The apply says why a project cannot be read, or creates it. After any other failure, its images would seem unchanged.
-    if (fromRpcError(error).fault === "user") return [];
-    throw error;
-  });
-  return pages.flatMap(({ images }) => images);
 }
 
 /** The image may come from the user's builder. */

@@ -39,8 +39,8 @@ export async function addImageVolumes<Files extends LoadedFiles>(
       );
     }
   });
-  if (files.withImageVolumes === undefined || folders.values().every(({ length }) => length === 0)) return files;
-  const next = await files.withImageVolumes(folders);
+  const next = await files.withImageVolumes?.(folders);
+  if (next === undefined) return files;
   // The images are the same, and by now they are built and have their digests.
   const pinned = new Map(images.map(({ table: { declaration } }) => [declaration.name, declaration]));
   const tables = next.tables.map((table) => {

@@ -38,7 +38,7 @@ export function declareImages(translation: Translation, services: readonly Servi
   }
   const pulled = services.filter((service) => !names.has(service));
   const users = Map.groupBy(pulled, ({ value }) => withTag(textOf(value, "image")));
-  const byShortName = Map.groupBy(users.keys(), shortNameOf);
+  const chosen = nameImages(translation, users, new Set(builds.values()));
   for (const service of pulled) {
     const origin = valueAt(service.value, "image") ?? service.value;
     const image = withTag(textOf(origin));
@@ -47,18 +47,49 @@ export function declareImages(translation: Translation, services: readonly Servi
       continue;
     }
     const name = tagged.getOrInsertComputed(image, () => {
-      const shortName = shortNameOf(image);
-      const own = objectName(
-        prefix,
-        shortName,
-        ...((byShortName.get(shortName)?.length ?? 0) > 1 ? [service.name] : []),
-      );
+      const own = chosen.get(image) ?? "";
       const problem = problemOfName(image);
       if (problem === undefined) describeSource(users.get(image) ?? [], translation.declare("image", own, origin));
       else report.refuse(origin, problem);
       return own;
     });
     names.set(service, name);
+  }
+  return names;
+}
+
+/**
+ * Two tags of a repository need two names. An image that the stack has keeps its name when the other tag comes or goes,
+ * because another name would restart services that have not changed.
+ * @param users has the services of each image
+ * @param built these names are taken
+ */
+function nameImages(
+  { prefix, options: { stack, images = [] } }: Translation,
+  users: ReadonlyMap<string, readonly Service[]>,
+  built: ReadonlySet<string>,
+): ReadonlyMap<string, string> {
+  const byShortName = Map.groupBy(users.keys(), shortNameOf);
+  function usualNameOf(image: string): string {
+    const hasTwin = (byShortName.get(shortNameOf(image))?.length ?? 0) > 1;
+    return objectName(prefix, shortNameOf(image), ...(hasTwin ? [users.get(image)?.[0]?.name ?? ""] : []));
+  }
+  const ofStack = new Set(stack?.services.flatMap(({ objects }) => objects.map(({ kind, name }) => `${kind}/${name}`)));
+  const stored = Map.groupBy(
+    images.filter(({ name }) => ofStack.has(`image/${name}`) && !built.has(name)),
+    ({ source }) => withTag(source?.disk ?? ""),
+  );
+  const names = new Map<string, string>();
+  for (const image of users.keys()) {
+    const own = stored.get(`docker://${image}`) ?? [];
+    const kept = own.find(({ name }) => name === usualNameOf(image)) ?? own[0];
+    if (kept !== undefined) names.set(image, kept.name);
+  }
+  const taken = new Set(names.values());
+  for (const image of users.keys().filter((each) => !names.has(each))) {
+    let name = usualNameOf(image);
+    for (let number = 2; taken.has(name); number++) name = objectName(usualNameOf(image), `${number}`);
+    names.set(image, name);
   }
   return names;
 }

@@ -96,8 +96,14 @@ function declareBackup(translation: Translation, name: string, select: string, s
   translation.passOn("backup-policy", table, entriesOf(settings));
 }
 
+function refuseBackup(translation: Translation, backup: Value, image = ""): void {
+  const { options, report } = translation;
+  if (options.readsImages === true && options.imageVolumes?.has(image) !== true) translation.needsImageVolumes = true;
+  else report.refuse(backup, "the service has no volume to back up");
+}
+
 function declareMachine(translation: Translation, machine: Machine, plans: Plans): Member & DeclaredMachine {
-  const { prefix, report } = translation;
+  const { prefix } = translation;
   const { name, services, isJob, hasVolumes } = machine;
   const [main] = services;
   const networks = [...new Set(services.flatMap((service) => networksOf(translation, service)))];
@@ -128,7 +134,7 @@ function declareMachine(translation: Translation, machine: Machine, plans: Plans
   addPrograms(translation, machine, kind, plans, table);
   for (const { name: service, settings } of services) {
     const backup = valueAt(settings, "backup");
-    if (backup !== undefined && !hasVolumes) report.refuse(backup, "the service has no volume to back up");
+    if (backup !== undefined && !hasVolumes) refuseBackup(translation, backup, plans.images.get(main));
     declareBackup(translation, objectName(prefix, service), `${SERVICE_LABEL}=${name}`, backup);
     if (backup !== undefined) translation.attribute(service, "backup-policy", objectName(prefix, service));
   }
@@ -138,9 +144,9 @@ function declareMachine(translation: Translation, machine: Machine, plans: Plans
 /** A group would start a program again that has completed, and a job would wait for one that lasts. A VM suits both. */
 function staysStopped({ services }: Machine): boolean {
   const [{ value, lifetime, count }] = services;
-  if (count !== undefined) return false;
-  if (lifetime !== "unknown" || !restartsOnFailure(value)) return lifetime === "may end";
-  return !services.some(({ settings }) => entriesOf(settings).some(([key]) => isOnlyForGroups(key)));
+  const hasKeyOfGroups = services.some(({ settings }) => entriesOf(settings).some(([key]) => isOnlyForGroups(key)));
+  if (count !== undefined || hasKeyOfGroups) return false;
+  return lifetime === "may end" || (lifetime === "unknown" && restartsOnFailure(value));
 }
 
 function isOnlyForGroups(key: string): boolean {

@@ -1,5 +1,6 @@
 /** What all steps of a translation share: the project, the report, and the tables that they add. */
 import { dirname, isAbsolute, relative, resolve, sep } from "node:path";
+import type { Image } from "#gen/api/blixard/v1/image_pb.ts";
 import type { Stack } from "#gen/api/blixard/v1/stack_pb.ts";
 import { MAXIMUM_SUBSTITUTIONS } from "#config/read-section.ts";
 import { escapeReferences } from "#model/applied.ts";
@@ -21,10 +22,14 @@ export interface TranslationOptions {
   readonly reachesLan: boolean;
   /** The folders that each `[[image]]` declares with `VOLUME`. Only a command that reads the images knows them. */
   readonly imageVolumes?: ReadonlyMap<string, readonly string[]> | undefined;
+  /** The command reads the images of the services that it applies, and then translates again. */
+  readonly readsImages?: boolean | undefined;
   /** The cluster has this stack of the project now. */
   readonly stack?: Stack | undefined;
   /** Its project has these volumes. */
   readonly volumes?: readonly Omit<StoredVolume, "isOfStack">[] | undefined;
+  /** Its project has these images. */
+  readonly images?: readonly Pick<Image, "name" | "source">[] | undefined;
   /** See `ListStacksResponse.substitutes`. */
   readonly substitutes?: Readonly<Record<string, string>> | undefined;
   /** These say who has the published ports in the cluster. Default: routes listen at 80 and 443, and no VM has a port. */
@@ -45,6 +50,8 @@ export class Translation {
   readonly settings: Value | undefined;
   /** The TOML names these besides the project's variables. */
   readonly madeVariables = new Map<string, string>();
+  /** The file is valid only if an image declares a folder with `VOLUME`. */
+  needsImageVolumes = false;
   /** See `ListStacksRequest.addresses`. */
   readonly addresses = new Set<string>();
   readonly #objects = new Map<string, Map<string, ObjectOfService>>();
