@@ -162,6 +162,13 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     mix: "edits",
     seed: 5,
   },
+  "lasting-port": {
+    file: "control/stacks/plan-stack.ts",
+    right: 'DISPOSABLE_KINDS = ["service", ',
+    wrong: "DISPOSABLE_KINDS = [",
+    mix: "edits",
+    seed: 1,
+  },
 };
 
 /** Returns the file's code with the bug. @throws Error if the code has changed, so that the bug no longer fits */

@@ -1,38 +1,31 @@
 /**
  * Applies Compose files to a simulated cluster of one node: with the real translation, API, planner, store and agent.
- * It stands in for the parts of the command that read the real machine, because those would make a seed unrepeatable.
+ * It also plays the programs: jobs and those with the variable `ENDS` complete, and those with `FAULT` crash.
  */
 import assert from "node:assert/strict";
-import { create, type DescService } from "@bufbuild/protobuf";
+import type { DescService } from "@bufbuild/protobuf";
 import { type Client, createClient } from "@connectrpc/connect";
 import { BlixardError } from "#base/errors.ts";
-import { convertCompose } from "#cli/compose/convert.ts";
-import { listStoredVolumes } from "#cli/compose/stored-volumes.ts";
-import { describeServices } from "#cli/compose/describe-services.ts";
-import { loadProject } from "#cli/compose/read/load-project.ts";
-import { Report } from "#cli/compose/read/value.ts";
-import { selectServices } from "#cli/compose/select-services.ts";
 import { messagesOf } from "#cli/commands/apply/send-files.ts";
+import type { ProjectRequest } from "#cli/compose/read/load-project.ts";
 import type { ConsentFields } from "#control/apply/consent.ts";
-import { ApplyHeaderSchema, type ApplyResponse, ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
-import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
-import { StackNameSource } from "#gen/api/blixard/v1/stack_pb.ts";
-import { VolumeService } from "#gen/api/blixard/v1/volume_pb.ts";
+import { type ApplyResponse, ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
 import { hasEnded } from "#kinds/apply-state.ts";
-import { CONTAINER_WORKLOAD, WITH_PROGRAMS } from "#model/image/image.ts";
-import { idOfNamedStack } from "#model/stack.ts";
 import type { SimulatedGuest } from "#runtime/simulated/simulated-host.ts";
 import { applyStateName } from "#view/apply-texts.ts";
 import { translateRpcErrors } from "#wire/rpc-error.ts";
-import { importRequests } from "../workload/object-operations.ts";
 import { ADMIN, createSimulatedCluster, type SimulatedCluster } from "../world/cluster.ts";
-import { type ComposeFile, IMAGES, STACK, toYaml } from "./compose-file.ts";
+import { prepareApply } from "./prepare-apply.ts";
+
+export type ApplyFlags = Partial<ConsentFields> & { readonly prune: boolean };
 
 export interface Outcome {
   /** "refused", "unchanged", or the last state of the apply, such as "succeeded" or "went back". */
   readonly result: string;
   /** Has all that the user reads: problems with their hints, warnings, the failure and notes. */
   readonly text: string;
+  /** The translation has made these. */
+  readonly notes?: readonly string[];
   /** The apply has succeeded before it was taken back. */
   readonly hasFailedLater?: boolean;
 }
@@ -45,7 +38,6 @@ const STEP_MS = 200;
 const LIMIT_MS = 3 * 60_000;
 /** Three crashes and the pauses between them take less. */
 const CRASH_LOOP_MS = 30_000;
-const imageVolumes = new Map(Object.entries(IMAGES).map(([name, folders]) => [`${STACK}-${name}`, folders]));
 
 /** Nothing takes long on its node, because each simulated second costs processor time. */
 export function createSmallCluster(seed: number): Promise<SimulatedCluster> {
@@ -66,7 +58,7 @@ export async function startDriver(cluster: SimulatedCluster, onBoot: (guest: Sim
       const { environment, labels } = guest.request.spec;
       const has = (fault: string): boolean => environment.some((text) => text.endsWith(`FAULT=${fault}`));
       if (has("at-once") || (hasLateFaults && has("later"))) guest.end("program_failed");
-      else if (labels["job"] !== undefined) guest.end("completed");
+      else if (labels["job"] !== undefined || environment.includes("ENDS=1")) guest.end("completed");
     }
   }
 
@@ -88,7 +80,7 @@ export async function startDriver(cluster: SimulatedCluster, onBoot: (guest: Sim
   }
 
   /** Guests also boot while the call waits for the leader. */
-  async function follow(call: Promise<ApplyResponse>, awaitsCrashes: boolean): Promise<Outcome> {
+  async function follow(call: Promise<ApplyResponse>, awaitsCrashes = false): Promise<Outcome> {
     let isAnswered = false;
     const answer = call.finally(() => (isAnswered = true)).catch((error: unknown) => error);
     await passUntil(() => isAnswered);
@@ -100,8 +92,10 @@ export async function startDriver(cluster: SimulatedCluster, onBoot: (guest: Sim
     if (problems.length > 0) return { result: "refused", text: problems.join("\n") };
     if (begun === undefined) return { result: "unchanged", text: plan?.warnings.join("\n") ?? "" };
     const read = () => cluster.view().applies.get(begun.id)?.value.apply ?? begun;
-    const awaitEnd = async () =>
-      assert.ok(await passUntil(() => hasEnded(read())), `it does not end: ${read().progress}`);
+    async function awaitEnd(): Promise<void> {
+      if (!(await passUntil(() => hasEnded(read()))))
+        assert.fail(`it does not end: ${read().progress}. ${read().failure?.message ?? ""}`);
+    }
     await awaitEnd();
     hasLateFaults = awaitsCrashes && read().isOnProbation;
     const hasFailedLater = hasLateFaults && (await passUntil(() => !read().isOnProbation, CRASH_LOOP_MS));
@@ -112,48 +106,21 @@ export async function startDriver(cluster: SimulatedCluster, onBoot: (guest: Sim
     return { result: applyStateName(read()), text, hasFailedLater };
   }
 
-  async function importImage(name: string): Promise<void> {
-    if (cluster.view().images.has(name)) return;
-    const [request = {}] = importRequests("app", "default");
-    const declared = imageVolumes.get(name)?.join();
-    const commandLine = `${CONTAINER_WORKLOAD} ${WITH_PROGRAMS}${declared ? ` declares=${declared}` : ""}`;
-    Object.assign(request.message?.value ?? {}, { name, commandLine, appliedFrom: idOfNamedStack(STACK) });
-    await client(ImageService).importImage(ReadableStream.from([request]));
-  }
-
-  async function translate(file: ComposeFile) {
-    const source = { path: `/nowhere/${STACK}/compose.yaml`, text: toYaml(file) };
-    const request = { files: [source], environment: {}, envFiles: [], profiles: [] } as const;
-    const [stack] = (await client(ApplyService).listStacks({ name: STACK, withoutStatus: true })).stacks;
-    const volumes = await listStoredVolumes(client(VolumeService), "");
-    const conversion = convertCompose(request, { isPrinted: false, reachesLan: true, imageVolumes, stack, volumes });
-    for (const { name, content } of conversion.file.tables.map(({ declaration }) => declaration)) {
-      if (content.case === "image") await importImage(name).then(() => Object.assign(content.value, { disk: "" }));
-      if (content.case === "object" && content.value.kind === "group")
-        Object.assign(content.value.spec ?? {}, { canary: "0s" });
-    }
-    const services = file.services.map(({ name }) => name);
-    const described = describeServices(loadProject(request, new Report()));
-    return selectServices({ ...conversion, tables: conversion.file.tables }, described, { services });
-  }
-
   machine.start();
   await passUntil(() => machine.daemon !== undefined && cluster.view().node(machine.id)?.alive === true);
 
   return {
     client,
     guests: (): readonly SimulatedGuest[] => machine.host.guests.values().toArray(),
-    /** Does what `blixard apply --prune --wait` does, and also waits for the rollback after a late fault. */
-    async apply(file: ComposeFile, consent: Partial<ConsentFields> = {}): Promise<Outcome> {
-      const compose = { name: STACK, nameSource: StackNameSource.FILE };
-      const fields = { name: "compose.yaml", set: STACK, compose, prune: true, restart: true, ...consent };
-      const messages = messagesOf(await translate(file), create(ApplyHeaderSchema, fields));
-      return follow(
-        client(ApplyService).apply(messages),
-        file.services.some(({ fault }) => fault === "later"),
-      );
+    /** Does what `blixard apply --wait` does, and also waits for the rollback after a late fault. @throws ConfigError */
+    async apply(sources: ProjectRequest, flags: ApplyFlags): Promise<Outcome> {
+      const request = await prepareApply(client, cluster.view(), sources);
+      const messages = messagesOf(request, { ...request.header, ...flags });
+      const hasLateFault = sources.files[0].text.includes('"FAULT":"later"');
+      return { ...(await follow(client(ApplyService).apply(messages), hasLateFault)), notes: request.notes };
     },
-    undo: (consent: Partial<ConsentFields> = {}): Promise<Outcome> =>
-      follow(client(ApplyService).undoApply(consent), false),
+    undo: (consent: Partial<ConsentFields> = {}): Promise<Outcome> => follow(client(ApplyService).undoApply(consent)),
+    /** Lets the programs run until the condition holds. Resolves with false if it never does. */
+    passUntil,
   };
 }

@@ -7,7 +7,7 @@ import { runEdits } from "./run-edits.ts";
 
 const SEEDS = 3;
 
-test("no program finds other data than it had, unless the user said so", async () => {
+test("the result depends only on the file, and no program finds other data than it had, unless the user said so", async () => {
   for (let seed = testSeed(), last = seed + SEEDS; seed < last; seed++) {
     const result = await runEdits(seed);
     assert.ok(result.failure === undefined, describeFailure(result));

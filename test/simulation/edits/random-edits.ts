@@ -10,6 +10,7 @@ import {
   type Service,
   sourceOf,
 } from "./compose-file.ts";
+import { CHOICES, type Keys, SERVICE_KEYS } from "./service-keys.ts";
 
 export interface Edit {
   readonly name: string;
@@ -32,6 +33,8 @@ const SOURCES = [
   "",
 ];
 const MAXIMUM_SERVICES = 4;
+/** A new service has each key with this probability. */
+const KEY_SHARE = 0.25;
 
 /** All services may come to share a VM. */
 function fitsOneVm(services: readonly Service[]): boolean {
@@ -53,14 +56,29 @@ export function createEditor(random: SeededRandom) {
     };
   }
 
+  /** Sidecars are rare, because other keys do not suit a file with one. */
+  function randomKeys(share: number): Keys {
+    const names = Object.keys(SERVICE_KEYS).filter((name) => random.chance(name === "sidecar" ? share / 3 : share));
+    return Object.fromEntries(names.map((name) => [name, random.below(CHOICES)]));
+  }
+
+  /** Removes some keys, and adds or changes others. An apply costs the same for one key as for many. */
+  function withOtherKeys(service: Service): Service {
+    const kept = Object.entries(service.keys).filter(() => random.chance(0.6));
+    return { ...service, keys: { ...Object.fromEntries(kept), ...randomKeys(KEY_SHARE / 2) } };
+  }
+
   function newService(others: readonly Service[]): Service {
     const shared = others.flatMap(({ mounts }) => mounts);
-    const mounts = random.chance(0.2)
+    const mounts = random.chance(0.4)
       ? []
       : [shared.length > 0 && random.chance(0.5) ? random.pick(shared) : freeMount([])];
-    if (random.chance(0.3)) mounts.push(freeMount(mounts));
+    if (mounts.length > 0 && random.chance(0.3)) mounts.push(freeMount(mounts));
     const role = random.pick(["plain", "plain", "lasting", "lasting", "job"] as const);
-    return { name: newName(), id: lastNumber, image: randomImage(), mounts, role, version: 1 };
+    const image = mounts.length === 0 && random.chance(0.6) ? "app" : randomImage();
+    const profile = others.length > 0 && random.chance(0.25) ? "chosen" : undefined;
+    const keys = randomKeys(KEY_SHARE);
+    return { name: newName(), id: lastNumber, image, tag: 1, mounts, role, version: 1, keys, profile };
   }
 
   type Change = (service: Service, file: ComposeFile) => readonly Service[] | undefined;
@@ -77,6 +95,9 @@ export function createEditor(random: SeededRandom) {
   /** Each returns what takes the place of the service, or undefined if it does not suit the file. */
   const harmless: Readonly<Record<string, Change>> = {
     release: (service) => [{ ...service, version: service.version + 1 }],
+    "change the tag": (service) => [{ ...service, tag: 3 - service.tag }],
+    "change the keys": (service) => [withOtherKeys(service)],
+    "remove all keys": (service) => [{ ...service, keys: {} }],
     rename: (service) => [{ ...service, name: newName() }],
     add: (service, file) => (isFull(file) ? undefined : [service, newService(file.services)]),
     remove: (service, { services }) => (services.length === 1 ? undefined : (removed.push(service), [])),
@@ -97,21 +118,29 @@ export function createEditor(random: SeededRandom) {
     "change the kind": (service) => [{ ...service, role: service.role === "job" ? "plain" : "job" }],
   };
 
+  function casuallyEdited(service: Service): Service {
+    if (service.profile === undefined || random.chance(0.5))
+      return random.chance(0.4) ? withOtherKeys(service) : service;
+    return { ...service, profile: service.profile === "chosen" ? "omitted" : "chosen" };
+  }
+
   return {
     firstFile(): ComposeFile {
       const services = [newService([])];
       while (services.length < 2 || (services.length < 3 && random.chance(0.4))) services.push(newService(services));
       return fitsOneVm(services) ? { services } : this.firstFile();
     },
+    /** One service gets one of the changes above. Others may get other keys, and the user may choose other profiles. */
     edit(file: ComposeFile): Edit {
       for (;;) {
-        const keepsData = random.chance(0.5);
+        const keepsData = random.chance(0.6);
         const [name, change] = random.pick(Object.entries(keepsData ? harmless : risky));
         const chosen = random.pick(file.services);
-        const changed = change(chosen, file);
+        // The next apply that chooses its profile would need the consent to this edit.
+        const changed = chosen.profile === "omitted" ? undefined : change(chosen, file);
         if (changed === undefined) continue;
-        const services = file.services.flatMap((service) => (service === chosen ? changed : service));
-        if (!fitsOneVm(services)) continue;
+        const services = file.services.flatMap((service) => (service === chosen ? changed : casuallyEdited(service)));
+        if (!fitsOneVm(services) || services.every(({ profile }) => profile === "omitted")) continue;
         return { name: `${name} ${chosen.name}`, file: { services }, keepsData };
       }
     },

@@ -35,18 +35,20 @@ export function createSimulatedImages(
   return {
     start: async () => {},
     canReuse: async () => false,
-    import(header, data, signal) {
+    async import(header, data, signal) {
       const { project, name, operationId, commandLine, guestAgent, files } = parseImageHeader(header);
       // Without content, only a word such as `declares=/data,/logs` can stand for an image's `VOLUME`.
       const volumes = /\bdeclares=(\S+)/.exec(commandLine)?.[1]?.split(",");
       const content = { project, name, operationId, commandLine, guestAgent, ...(volumes && { volumes }) };
-      return receive({ ...content, files: files.map(fileOf) }, data, signal);
+      // The client has computed the digest of mounted files itself.
+      const archive = files[0]?.role === "files" ? Buffer.concat(await Array.fromAsync(data)) : undefined;
+      return receive({ ...content, files: files.map((file) => fileOf(file, archive)) }, data, signal);
     },
     importTemplate({ base, files, ...template }, data, signal) {
       const inherited = base.files.filter(({ role }) => role === "kernel" || role === "initrd");
       const { commandLine, guestAgent } = base;
       return receive(
-        { ...template, commandLine, guestAgent, files: [...inherited, ...files.map(fileOf)] },
+        { ...template, commandLine, guestAgent, files: [...inherited, ...files.map((file) => fileOf(file))] },
         data,
         signal,
       );
@@ -66,9 +68,11 @@ export function createSimulatedImages(
   };
 }
 
-/** Files of the same role and size are equal. */
-function fileOf({ role, sizeBytes }: Pick<ImageFile, "role" | "sizeBytes">): ImageFile {
-  const sha256 = createHash("sha256").update(`${role} ${sizeBytes}`).digest("hex");
+/** Without their content, files of the same role and size are equal. */
+function fileOf({ role, sizeBytes }: Pick<ImageFile, "role" | "sizeBytes">, content?: Buffer): ImageFile {
+  const sha256 = createHash("sha256")
+    .update(content ?? `${role} ${sizeBytes}`)
+    .digest("hex");
   const isDisk = role === "disk";
   return {
     role,
