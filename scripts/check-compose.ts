@@ -25,7 +25,7 @@ import { convertCompose } from "#cli/compose/convert.ts";
 import { ConfigError, formatProblem } from "#config/problem.ts";
 import { readSmallText } from "#config/text-files.ts";
 import { startApi } from "#test/support/api-server.ts";
-import { findDifferences, parseDockerProject } from "./check-compose/compare.ts";
+import { deploymentOfTables, findDifferences, parseDockerProject } from "./check-compose/compare.ts";
 import { findUnknownKeys } from "./check-compose/schema-keys.ts";
 
 const WANTED_SHARE = 0.9;
@@ -72,7 +72,7 @@ async function check(path: string): Promise<readonly [Outcome, ...string[]] | un
     const { plan } = await client.diff(messagesOf(loaded, create(ApplyHeaderSchema)));
     const problems = plan?.problems.map((problem) => problemText(loaded, problem)) ?? ["there is no plan"];
     if (problems.length > 0) return ["is refused by the cluster", ...problems];
-    const differences = findDifferences(expected, file.tables, notes);
+    const differences = findDifferences(expected, deploymentOfTables(expected, file.tables), notes);
     return differences.length > 0 ? ["differs", ...differences] : ["passes"];
   } catch (error) {
     const problems = error instanceof ConfigError ? error.problems.map(formatProblem) : [String(error)];
