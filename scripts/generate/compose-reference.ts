@@ -39,7 +39,7 @@ A file may have 1 MiB and ${MAXIMUM_YAML_DEPTH} levels, and with its aliases ${c
 |---|---|
 | has no volume | a [group](../how-to/groups.md) |
 | has a volume, or publishes a port at the address of one machine | a VM, which an apply restarts when it has changed |
-| may end by itself: it has no ports and no check, and \`restart\` is \`"no"\` or \`on-failure\`, or it has a command and no \`restart\` while others have one | a VM, which stays stopped when its program has completed, and runs again when the service has changed. For any other such service, set \`x-blixard.job\`. With \`on-failure\`, \`x-blixard.job: false\` or a key of groups makes it a group |
+| may end by itself: it has no ports and no check, and \`restart\` is \`"no"\` or \`on-failure\`, or it has a command and no \`restart\` while others have one | a VM, which stays stopped when its program has completed, and runs again when the service has changed. For any other such service, set \`x-blixard.job\`. \`x-blixard.job: false\` or a key of groups makes it a group |
 | shares a volume, or has \`network_mode: service:NAME\` | [a program](../how-to/containers.md#several-programs-in-one-vm) in the VM of the first such service that has ports, a check or \`restart\`. These need different ports. That one also sees the others' volumes, in \`/.volumes\` |
 | another one waits for with \`service_completed_successfully\` | a [job](../how-to/jobs.md). If it shares a volume, it is a program that runs at each start of the VM |
 
