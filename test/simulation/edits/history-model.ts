@@ -44,10 +44,14 @@ function workloadsIn(view: StoreView): ReadonlyMap<number, readonly number[]> {
   return new Map(workloads.flatMap((programs) => programs.map((who) => [who, programs] as const)));
 }
 
-/** Returns what the file says about the service. For one without volumes, the others say a part of that. */
+/** Returns what the file says about the service. The other services say a part of that. */
 function meaningOf(service: Service, file: ComposeFile) {
   const { settings, top } = definitionOf(service, file);
-  if (mountsOf(service).length > 0) return { settings, top };
+  const shares = ({ mounts }: Service): boolean =>
+    mounts.some(({ source }) => source !== "" && service.mounts.some((own) => own.source === source));
+  // Any service that mounts a volume can set its number of copies.
+  const copies = file.services.filter((each) => shares(each) && each.keys["copies"] !== undefined).map(({ id }) => id);
+  if (mountsOf(service).length > 0) return { settings, top, copies };
   const all = JSON.stringify(file.services.map((each) => definitionOf(each, file).settings));
   return {
     settings,
