@@ -115,6 +115,10 @@ test("up, restart and down touch only what they are asked for", async () => {
   assert.notEqual(await names("web"), web);
   await shop.run("restart db");
   assert.equal(await names("debug"), debug);
+  const tied = "depends_on: { db: { condition: service_started, restart: true } }";
+  await writeFile(shop.file, SHOP.replace("depends_on: [db]", tied));
+  assert.doesNotMatch((await shop.expect(0, "restart --no-deps db")).errors, /web is restarted/);
+  assert.match((await shop.expect(0, "restart db")).errors, /db is restarted.*web is restarted/s);
   assert.match(await shop.refusal("up -d --scale db=2"), /"db" can run only once/);
   assert.match(await shop.refusal("stop -t 60 db"), /stop_grace_period: 1m/);
   assert.match(await shop.refusal("logs wbe"), /no such service: wbe.*Did you mean web/s);

@@ -2,7 +2,7 @@
 import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { flag, option } from "../../command.ts";
-import { withDependencies } from "../../compose/read/dependencies.ts";
+import { withDependencies, withRestartingDependents } from "../../compose/read/dependencies.ts";
 import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../usage-error.ts";
 import { followRelease } from "../group/follow-release.ts";
@@ -83,11 +83,15 @@ export const composeRestart = defineComposeCommand({
   description:
     "A group replaces one member after the other. Changes of the files need `up`. A job runs only if you name it.",
   arguments: { service: servicesArgument },
-  options: { timeout: stopTimeoutOption, noDeps: accepted(flag("Only the named services restart anyway.")) },
+  options: {
+    timeout: stopTimeoutOption,
+    noDeps: flag("Leave the services alone that have `restart: true` in their `depends_on`."),
+  },
   examples: { "Restart the web server without a failed request": "blixard compose restart web" },
   async run(context, { service: named }, options) {
     await using stack = await openStackWithFiles(context, options, named);
-    const names = chosenNames(stack, named);
+    const others = options.noDeps ? [] : [...(stack.project?.allServices ?? [])];
+    const names = withRestartingDependents(others, chosenNames(stack, named));
     requireExisting(stack, named);
     const runners = withoutUnnamedJobs(runnersOf(stack.services, names), named);
     refuseNeighbours(runners, names, "restart");

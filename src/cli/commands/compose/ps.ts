@@ -81,7 +81,7 @@ function rowOf(stack: string, replica: Replica, nowMs: number) {
   const published = ports.map((port) => `${addressOf(port)}->${port.targetPort}/${port.protocol}`);
   return {
     ...{ ID: name, Name: name, Names: name, Project: stack, Service: service.name },
-    Image: service.image || (service.status?.image ?? ""),
+    Image: service.image === "" || service.image === "build" ? (service.status?.image ?? "") : service.image,
     State: state,
     Status: statusOf(replica, nowMs),
     Health: healthOf(replica),

@@ -1,5 +1,5 @@
 /** Finds the services that a service needs. Pure. */
-import { entriesOf, itemsOf, textOf, type Value, valueAt } from "./value.ts";
+import { entriesOf, flagOf, itemsOf, textOf, type Value, valueAt } from "./value.ts";
 
 /** Returns the service whose network this one uses, as in `network_mode: service:db`. */
 export function networkOwnerOf(value: Value): string | undefined {
@@ -31,4 +31,16 @@ export function withDependencies(
   }
   for (const name of names) visit(name);
   return ordered;
+}
+
+/** Returns the names, and the services that restart with them because their `depends_on` has `restart: true`. */
+export function withRestartingDependents(
+  services: readonly (readonly [name: string, service: Value])[],
+  names: Iterable<string>,
+): readonly string[] {
+  const found = new Set(names);
+  for (const name of found)
+    for (const [other, service] of services)
+      if (flagOf(service, "depends_on", name, "restart") === true) found.add(other);
+  return [...found];
 }

@@ -199,7 +199,10 @@ const portKeys: Keys = {
 const dependencyKeys: Keys = {
   condition: used(choice("service_started", "service_healthy", "service_completed_successfully")),
   required: used(flag),
-  ...ignored("A service keeps running while one that it depends on is replaced.", "restart"),
+  ...ignored(
+    "Only `compose restart` follows it. A service keeps running while one that it depends on is replaced.",
+    "restart",
+  ),
 };
 
 const attachmentKeys: Keys = {
