@@ -1,8 +1,9 @@
 /** The reference of Compose files, from the tables by which the reader treats each key. */
 import { jobKeys, topKeys } from "#cli/compose/read/keys.ts";
-import { MAXIMUM_FILES, MAXIMUM_SERVICES, MAXIMUM_VALUES } from "#cli/compose/read/load-project.ts";
+import { MAXIMUM_FILES, MAXIMUM_VALUES } from "#cli/compose/read/load-project.ts";
 import { EXTENSION, type Key, type Keys } from "#cli/compose/read/shapes.ts";
 import { MAXIMUM_YAML_CHARACTERS, MAXIMUM_YAML_DEPTH } from "#config/yaml-documents.ts";
+import { MAXIMUM_SERVICES } from "#model/stack.ts";
 import { escapeCell } from "./markdown.ts";
 import type { GeneratedFiles } from "./output.ts";
 

@@ -6,6 +6,8 @@ export const SERVICE_LABEL = "compose.service";
 export const DATA_LABEL = "compose.data";
 /** The VM of `compose run` has the name of its stack in this label. */
 export const RUN_LABEL = "compose.run";
+/** Where rules keep services apart, each has a label for each of its networks. The label's key begins like this. */
+export const NETWORK_LABEL_PREFIX = "compose.net.";
 /** A volume has its key in this label, unless its name is the key. See `cli/compose/translate/volume-names.ts`. */
 export const VOLUME_KEY_LABEL = "compose.key";
 /** A volume with a key has this label if the file gives it no name and no folder. */

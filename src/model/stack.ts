@@ -9,6 +9,8 @@
  *   shop.toml#0123456789ab@ba9876543210    the same, with the hash of its path in a Git repository
  */
 
+export const MAXIMUM_SERVICES = 500;
+
 const NAMED = "set ";
 const UNNAMED = /^(.*)#([0-9a-f]+)(?:@([0-9a-f]+))?$/s;
 

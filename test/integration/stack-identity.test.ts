@@ -25,10 +25,11 @@ test("another application in a folder with the same name is refused, until it ha
   const scene = await createStackScene(context);
   await scene.up("blog/docker", application("one", "web: { image: $IMAGE }"));
   const before = await storedRecords(scene);
-  for (const other of [application("two", "web: { image: $IMAGE }"), application("one", "api: { image: $IMAGE }")]) {
+  const alike = [application("one", "web: { image: $IMAGE }"), application("two", "web: { image: $IMAGE }")];
+  for (const other of [...alike, application("one", "api: { image: $IMAGE }")]) {
     const { exitCode, errors } = await scene.tryUp("shop/docker", other, "--prune");
     assert.notEqual(exitCode, 0);
-    assert.match(errors, /stack docker seems to be another application \(applied from \S+blog.docker.*`name: NAME`/s);
+    assert.match(errors, /stack docker may be another application \(applied from \S+blog.docker.*`name: NAME`/s);
   }
   assert.deepEqual(await storedRecords(scene), before);
   await scene.up("shop/docker", `name: shop\n${application("two")}`, "--prune");
@@ -49,11 +50,14 @@ test("other checkouts change the same stack, and the same file in another reposi
   await clone(at("ci/workspace"), "https://example.com/team/shop");
   await clone(at("blog/app"), "https://example.com/team/blog");
   await scene.up("ada/app", application("one", "web: { image: $IMAGE }"));
-  await scene.up("copy/app", application("one", "web: { image: $IMAGE, command: new }", "mail: { image: $IMAGE }"));
+  const copy = application("one", "web: { image: $IMAGE, command: new }", "mail: { image: $IMAGE }");
+  assert.match((await scene.tryUp("copy/app", copy)).errors, /apply it once with `-p app`/);
+  await scene.up("copy/app", copy, "-p", "app");
+  await scene.up("copy/app", copy);
   const last = application("two", "mail: { image: $IMAGE }");
   await scene.up("ci/app", last, "--prune");
   assert.deepEqual(scene.objects(), ["group app-mail", "network app", "vm app-db", "volume app-data"]);
-  assert.match((await scene.tryUp("blog/app", last)).errors, /seems to be another application/);
+  assert.match((await scene.tryUp("blog/app", last)).errors, /may be another application/);
   assert.match((await scene.tryUp("ci/workspace", last)).errors, /this file runs as stack app .*`name: app`/s);
 });
 
@@ -68,7 +72,8 @@ test("a renamed folder keeps its stack and its volumes, and its old name is no c
   assert.match(errors, /This folder is stack app, which keeps its name/);
   assert.match(output, /^0 created, 0 updated/);
   assert.deepEqual(scene.objects(), before);
-  await scene.up("colleague/shop", text);
+  assert.match((await scene.tryUp("colleague/shop", text)).errors, /this file runs as stack app .*`name: app`/s);
+  await scene.up("colleague/shop", `name: app\n${text}`);
   assert.deepEqual(scene.objects(), before);
   assert.match((await scene.tryUp("app", application("two", "web: { image: $IMAGE }"))).errors, /another application/);
 

@@ -3,9 +3,18 @@ import assert from "node:assert/strict";
 import { rename } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
-import type { Stack } from "#gen/api/blixard/v1/stack_pb.ts";
+import { create, toBinary } from "@bufbuild/protobuf";
+import { ApplyHeaderSchema, DeclarationSchema } from "#gen/api/blixard/v1/apply_pb.ts";
+import { type Stack, StackServiceSchema } from "#gen/api/blixard/v1/stack_pb.ts";
+import { StackRecordSchema } from "#gen/store/blixard/store/v1/apply_pb.ts";
+import { MAXIMUM_STACK_BYTES, planStack } from "#control/stacks/plan-stack.ts";
+import { findWorkload } from "#control/stacks/stack-objects.ts";
+import { ruleKind, ruleOf } from "#kinds/declared/network/rule.ts";
+import { planConnection } from "#model/network/plan-connection.ts";
+import { MAXIMUM_SERVICES } from "#model/stack.ts";
 import { kindPrefix } from "#store/kv/keys.ts";
-import { groupTable, vmTable } from "#test/support/apply-scene.ts";
+import { createApplyScene, groupTable, vmTable } from "#test/support/apply-scene.ts";
+import { times } from "#test/support/limits/boundary.ts";
 import { createStackScene } from "#test/support/stack-scene.ts";
 
 type StackScene = Awaited<ReturnType<typeof createStackScene>>;
@@ -34,8 +43,8 @@ function summaryOf({ services }: Stack): readonly string[] {
 }
 
 /** Leaves the objects as release 0.2.0 has made them. */
-async function forgetRecords({ api }: StackScene): Promise<void> {
-  const success = [{ kind: "deletePrefix", prefix: kindPrefix("stacks") }] as const;
+async function forgetRecords({ api }: StackScene, kind: "stacks" | "applies" = "stacks"): Promise<void> {
+  const success = [{ kind: "deletePrefix", prefix: kindPrefix(kind) }] as const;
   await api.cache.waitForRevision((await api.store.transact({ compare: [], success })).revision);
 }
 
@@ -137,19 +146,112 @@ test("a stack without a record shows its services, and the next apply adopts it 
     (await scene.tryUp("blog/shop", "services: { cache: { image: $IMAGE } }")).errors,
     /another application/,
   );
-  const withPassword = SHOP.replace("nginx: { ", "nginx: { environment: [PASSWORD=other], ");
-  assert.match((await scene.tryUp("blog/shop", withPassword)).errors, /another application/);
+  assert.match((await scene.tryUp("blog/shop", SHOP)).errors, /another application/);
   const at = (folder: string): string => join(scene.api.directory, folder);
   await rename(at("shop"), at("store"));
   assert.match((await scene.tryUp("store", SHOP)).errors, /looks like stack shop, whose file \S+ is gone/);
-  await scene.up("colleague/shop", SHOP);
-  await forgetRecords(scene);
   await rename(at("store"), at("shop"));
   assert.match((await scene.tryUp("shop", SHOP)).output, /^0 created, 0 updated/);
   assert.equal((await scene.stack("shop")).origins[0]?.guessedName, "shop");
   await forgetRecords(scene);
   await scene.up("shop", SHOP.replace(', ports: ["6379:6379"]', ""));
   assert.ok(!scene.objects().includes("service shop-cache-ports"));
+});
+
+test("a stack without a record does not start a second time from a folder that was moved and renamed", async (context) => {
+  const scene = await createStackScene(context);
+  const text = "services: { db: { image: $IMAGE, volumes: [data:/data] } }\nvolumes: { data: }";
+  const other = text.replace("db: { ", "db: { environment: [PASSWORD=other], ");
+  await scene.up("shop", text);
+  await forgetRecords(scene);
+  assert.match((await scene.tryUp("moved/store", text)).errors, /looks like stack shop.*`name: shop`.*`-p store`/s);
+  assert.match(await scene.up("blog", other), /volumes of their own. Stack shop has similar services/);
+  assert.match((await scene.tryUp("moved/store", `name: shop\n${text}`)).output, /^0 created, 0 updated/);
+});
+
+test("a stack without a record or a history goes only to a file whose databases have the same variables", async (context) => {
+  const scene = await createStackScene(context);
+  await scene.up("shop", SHOP);
+  await forgetRecords(scene, "applies");
+  await forgetRecords(scene);
+  const withPassword = SHOP.replace("nginx: { ", "nginx: { environment: [PASSWORD=other], ");
+  assert.match((await scene.tryUp("blog/shop", withPassword)).errors, /another application/);
+  assert.match((await scene.tryUp("colleague/shop", SHOP)).output, /^0 created, 0 updated/);
+});
+
+test("an image goes with the last key that names it, and stays for a service that has left", async (context) => {
+  const scene = await createStackScene(context);
+  // An image that has gone stays in the store for an undo, and is unclaimed.
+  const images = (): readonly string[] =>
+    Array.from(scene.api.cache.snapshot().images.values(), ({ value }) => value)
+      .filter(({ appliedFrom, isUnclaimed }) => appliedFrom === "set shop" && isUnclaimed !== true)
+      .map(({ name }) => name.replace(/^shop-[a-z]+/, "IMAGE"))
+      .toSorted();
+  const text = "services:\n  web: { image: $IMAGE }\n";
+  await scene.up("shop", `${text}  old: { image: $OTHER_IMAGE }`);
+  assert.deepEqual(images(), ["IMAGE-old", "IMAGE-web"]);
+  await scene.up("shop", text);
+  assert.deepEqual(images(), ["IMAGE-old", "IMAGE-web"]);
+  await scene.up("shop", `${text}  old: { image: $IMAGE }`);
+  assert.deepEqual(images(), ["IMAGE-web"]);
+});
+
+test("a record holds the most services with long names, and is refused beyond its size", async (context) => {
+  const view = (await createApplyScene(context)).api.cache.snapshot();
+  const header = create(ApplyHeaderSchema, { set: "shop", compose: { name: "shop" } });
+  function plan(sourceLength: number) {
+    const services = times(MAXIMUM_SERVICES, (number) => {
+      const name = `s${number}`.padEnd(63, "x");
+      const objects = ["image", "service", "route", "certificate", "rule"].map((kind) => ({ kind, name }));
+      const volumes = [{ name, path: "/var/lib/postgresql/data", source: "./".padEnd(sourceLength, "x") }];
+      return create(StackServiceSchema, { name, kind: "vm", object: name, image: name, objects, volumes });
+    });
+    const [project, declaration] = ["default", create(DeclarationSchema)];
+    const declared = services.flatMap(({ objects }) => objects.map((each) => ({ ...each, project, declaration })));
+    return planStack({ view, header, project, id: "set shop", ids: new Set(), before: [], declared, services });
+  }
+  const room = MAXIMUM_STACK_BYTES - toBinary(StackRecordSchema, plan(200)).length;
+  const longest = 200 + Math.floor(room / MAXIMUM_SERVICES);
+  assert.equal(plan(longest).stack.services.length, MAXIMUM_SERVICES);
+  assert.throws(() => plan(longest + 1), { code: "REQUEST_TOO_LARGE", message: /more than 1 ?MiB/ });
+});
+
+test("services that are not applied keep their connections while the networks of the file change", async (context) => {
+  const scene = await createStackScene(context);
+  const file = (front: string, back: string) =>
+    scene.write(
+      "shop/compose.yaml",
+      `services:
+  web: { image: $IMAGE, ports: ["8080:80"], networks: [${front}] }
+  api: { image: $IMAGE, networks: [${[...new Set([front, back])].join()}] }
+  db: { image: $IMAGE, networks: [${back}] }
+networks: { public: , front: , back: }`,
+    );
+  const up = async (path: Promise<string>, ...services: readonly string[]) => {
+    const request = await scene.run("compose", "-f", await path, "up", "-d", ...services);
+    assert.equal(request.exitCode, 0, request.errors);
+  };
+  const refused = (): readonly string[] => {
+    const view = scene.api.cache.snapshot();
+    const rules = Array.from(view.objects(ruleKind), ruleOf);
+    const labelsOf = (name: string) =>
+      findWorkload(view, { kind: "group", project: "default", name: `shop-${name}` })?.labels ?? assert.fail(name);
+    return ["outside web", "web api", "api web", "api db", "db api", "web db"].filter((pair) => {
+      const [from = "", to = ""] = pair.split(" ");
+      const ends = { from: from === "outside" ? from : labelsOf(from), to: labelsOf(to) } as const;
+      return planConnection(rules, { ...ends, protocol: "tcp", port: 80 }).kind === "refused";
+    });
+  };
+  await up(file("front", "front"));
+  await up(file("front", "back"), "db");
+  assert.deepEqual(refused(), ["web db"], "the first rules");
+  await up(file("front", "back"));
+  await up(file("public", "back"), "api");
+  assert.deepEqual(refused(), ["web db"], "a renamed network");
+  await up(file("public", "back"));
+  assert.deepEqual(refused(), ["web db"]);
+  const rules = scene.objects().filter((each) => each.startsWith("rule"));
+  assert.deepEqual(rules, ["rule shop-back", "rule shop-public", "rule shop-web-clients"]);
 });
 
 test("an apply explains a difference from Docker once, and repeats a likely mistake", async (context) => {

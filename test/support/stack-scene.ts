@@ -13,12 +13,13 @@ import { publishShell } from "./published-images.ts";
 import { startRegistryDouble } from "./registry-double.ts";
 import { waitFor } from "./wait-for.ts";
 
-/** `$IMAGE` names an image. */
+/** `$IMAGE` and `$OTHER_IMAGE` name two tags of an image. */
 export async function createStackScene(context: TestContext) {
   const scene = await createApplyScene(context);
   const registry = await startRegistryDouble();
   context.after(() => registry[Symbol.asyncDispose]());
   scene.environment["IMAGE"] = await publishShell(registry, "1");
+  scene.environment["OTHER_IMAGE"] = await publishShell(registry, "2");
   const sessionManager = new Http2SessionManager(
     "http://localhost",
     {},

@@ -5,7 +5,7 @@ import { defaultApiLimits } from "#api/api-server.ts";
 import { messageLimits } from "#api/call/message-limits.ts";
 import { MAXIMUM_GUEST_CONNECTIONS } from "#api/guest/otlp-receiver.ts";
 import { MAXIMUM_TOTAL_LENGTH } from "#certificate/read-certificate.ts";
-import { MAXIMUM_FILES as MAXIMUM_COMPOSE_FILES, MAXIMUM_SERVICES } from "#cli/compose/read/load-project.ts";
+import { MAXIMUM_FILES as MAXIMUM_COMPOSE_FILES } from "#cli/compose/read/load-project.ts";
 import { MAXIMUM_FILES as MAXIMUM_APPLIED_FILES } from "#cli/file/read-file.ts";
 import { MAXIMUM_CONFIG_BYTES } from "#config/text-files.ts";
 import { MAXIMUM_OBJECTS } from "#control/apply/plan-apply.ts";
@@ -16,6 +16,7 @@ import { MAXIMUM_BACKUPS } from "#control/backup/backup-catalog.ts";
 import { MAXIMUM_ACTIVE_JOBS } from "#control/backup/backup-requests.ts";
 import { fillLimits } from "#control/backup/plan-fill.ts";
 import { MAXIMUM_MEMBERS } from "#control/judge/gather-evidence.ts";
+import { MAXIMUM_STACK_BYTES } from "#control/stacks/plan-stack.ts";
 import { MAXIMUM_LEAVING_VMS } from "#control/moves/plan-drain.ts";
 import { problemLimits } from "#control/problems/plan-problems.ts";
 import { silenceLimits } from "#control/problems/silences.ts";
@@ -23,6 +24,7 @@ import { MAXIMUM_TOKENS } from "#control/vm/user-data.ts";
 import { KEPT_AT_EACH_END, TRASH_MS } from "#disks/rules/disk-set.ts";
 import { MAXIMUM_SNAPSHOTS } from "#disks/rules/vm-snapshot.ts";
 import { answerLimits } from "#history/traces/read-trace.ts";
+import { MAXIMUM_SERVICES } from "#model/stack.ts";
 import { longestUsage } from "#model/usage.ts";
 import { MAXIMUM_FILE_BYTES } from "#image/image-header.ts";
 import { MAXIMUM_FILES as MAXIMUM_IMAGE_FILES } from "#image/layers/read-layer.ts";
@@ -199,6 +201,7 @@ export const inputLimits: readonly Table[] = [
         "a Compose project",
         figures`${MAXIMUM_SERVICES} services, ${MAXIMUM_COMPOSE_FILES} included or extended files, and ${size(MAXIMUM_CONFIG_BYTES)} when it is converted to TOML`,
       ],
+      ["the names of a stack's services, and of their objects and mounts", size(MAXIMUM_STACK_BYTES)],
       ["members of a group, and VMs of one `vm create`", MAXIMUM_COUNT],
       ["settings of a group's or a job's VMs", size(MAXIMUM_SETTINGS_BYTES)],
       ["history of a group", figures`${MAXIMUM_VERSIONS} versions, or fewer above ${size(MAXIMUM_HISTORY_BYTES)}`],

@@ -64,7 +64,15 @@ export async function loadCompose(
     listStoredVolumes(context.node.client(VolumeService), found.project),
     found.stack === undefined ? [] : listImages(context.node, found.project),
   ]);
-  const plain = { isPrinted: false, reachesLan: true, readsImages: true, stack: found.stack, volumes, images };
+  const plain = {
+    isPrinted: false,
+    reachesLan: true,
+    readsImages: true,
+    stack: found.stack,
+    volumes,
+    images,
+    appliedServices: selection.services,
+  };
   const first = convert(plain);
   const { tables } = first.loaded;
   const { addresses } = first.conversion;

@@ -39,7 +39,7 @@ export function stackNotes(
   { name, loaded, similar }: StackOfFiles,
   substitutes: Readonly<Record<string, string>>,
 ): readonly string[] {
-  const twin = loaded.nameSource === "chosen" ? similar[0] : undefined;
+  const twin = loaded.nameSource === "file" ? undefined : similar.find(({ volumes }) => volumes.length > 0);
   const changes = Object.entries(substitutes).map(([address, substitute]) => {
     const port = /^[\d.]+:(\d+)\/(?:tcp|udp)$/.exec(address)?.[1];
     return port === undefined
@@ -48,7 +48,11 @@ export function stackNotes(
   });
   return [
     ...(name === loaded.name ? [] : [`This folder is stack ${name}, which keeps its name.`]),
-    ...(twin === undefined ? [] : [`Stack ${name} starts beside stack ${twin.name}, with volumes of its own.`]),
+    ...(twin === undefined
+      ? []
+      : [
+          `As stack ${name}, these files get volumes of their own. Stack ${twin.name} has similar services, and keeps its data.`,
+        ]),
     ...(changes.length === 0
       ? []
       : ["This stack runs beside another one of the same application, so it has other addresses:"]),

@@ -1,11 +1,12 @@
 /** Finds the stack of an apply in each of its projects, and keeps the apply from the objects of other stacks. Pure. */
+import { isDeepStrictEqual } from "node:util";
 import type { ApplyHeader } from "#gen/api/blixard/v1/apply_pb.ts";
 import { type Stack, StackNameSource, type StackService } from "#gen/api/blixard/v1/stack_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
 import { type Claim, type ObjectName, PROJECT_KIND } from "#kinds/kind.ts";
 import { titleOfObject, valueTaken } from "#kinds/object-errors.ts";
-import { nameInStackId, placeInStackId, renamingHint } from "#model/stack.ts";
+import { comparableName, nameInStackId, placeInStackId, renamingHint } from "#model/stack.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { StoredStack } from "#store/records/stack-record.ts";
 import { adopted, hasDataOrGuests, planStack } from "../stacks/plan-stack.ts";
@@ -31,6 +32,10 @@ export interface StackInput {
   readonly appliedFrom?: string | undefined;
 }
 
+interface DeclaringRequest extends StackRequest {
+  readonly declared: readonly DeclaredObject[];
+}
+
 /** @throws BlixardError STACK_CONFLICT, REQUEST_TOO_LARGE */
 export function planStacks(
   view: StoreView,
@@ -53,12 +58,7 @@ export function planStacks(
     if (own.length > 0) {
       const living = livingStacks(view, stacks);
       requireOwnName(living, id, { header, services });
-      requireSameVariables(
-        view,
-        living.find((stack) => stack.id === id),
-        { header, services },
-        declared,
-      );
+      requireOwnData(view, living, id, { header, services, declared });
     }
     const before = stacks.filter((each) => isAmong(each, recognition));
     if (header.pruneAll)
@@ -70,28 +70,41 @@ export function planStacks(
 }
 
 /**
- * A stack of release 0.2.0 has no fingerprints, so equal names of services would be all that a file from elsewhere needs.
+ * A stack of release 0.2.0 has neither fingerprints nor a known folder. So the settings of its VMs with data say whether a
+ * file without a name, which has the same services, is that application. Its own file must not start on empty volumes,
+ * and no other one may get its data.
  * @throws BlixardError STACK_CONFLICT
  */
-function requireSameVariables(
-  view: StoreView,
-  stack: Stack | undefined,
-  request: Omit<StackRequest, "declared">,
-  declared: readonly DeclaredObject[],
-): void {
-  if (stack === undefined || request.header.compose?.nameSource !== StackNameSource.GUESSED) return;
-  if (stack.services.some(({ fingerprint }) => fingerprint !== "") || kinshipOf(stack, request) !== "same services")
-    return;
-  for (const {
-    name,
-    project,
-    declaration: { content },
-  } of declared) {
-    const spec = content.case === "vm" ? view.findVm(name, project)?.intent.spec : undefined;
-    if (content.case !== "vm" || spec === undefined || spec.volumes.length === 0) continue;
-    const differing = new Set(spec.environment).symmetricDifference(new Set(content.value.spec?.environment));
-    if (differing.size > 0) throw nameTaken(stack);
+function requireOwnData(view: StoreView, stacks: readonly Stack[], id: string, request: DeclaringRequest): void {
+  const { compose } = request.header;
+  if (compose?.nameSource !== StackNameSource.GUESSED) return;
+  const own = stacks.find((stack) => stack.id === id);
+  for (const stack of own === undefined ? stacks.filter(({ isCompose }) => isCompose) : [own]) {
+    const hasFingerprints = stack.services.some(({ fingerprint }) => fingerprint !== "");
+    if (hasFingerprints || kinshipOf(stack, request) !== "same services") continue;
+    const agreements = compareVmsWithData(view, stack, request);
+    if (stack === own && agreements.includes(false)) throw nameTaken(stack);
+    if (stack !== own && agreements.length > 0 && !agreements.includes(false))
+      throw new BlixardError(
+        "STACK_CONFLICT",
+        `this file looks like stack ${stack.name}, whose folder the cluster does not know. As ${compose.name}, it would start a second time, with empty volumes`,
+        { hint: renamingHint(stack.name, compose.name) },
+      );
   }
+}
+
+/** Says for each VM with volumes whether the file gives its service the same variables and the same command. */
+function compareVmsWithData(view: StoreView, stack: Stack, { services, declared }: DeclaringRequest): boolean[] {
+  return stack.services.flatMap(({ name, kind, object, program }) => {
+    const stored = kind === "vm" && program === "" ? view.findVm(object, stack.project)?.intent.spec : undefined;
+    const service = services.find((each) => comparableName(each.name) === comparableName(name));
+    const content = declared.find((each) => each.kind === "vm" && each.name === service?.object)?.declaration.content;
+    if (stored === undefined || stored.volumes.length === 0 || content?.case !== "vm") return [];
+    const { environment = [], command = [] } = content.value.spec ?? {};
+    return (
+      isDeepStrictEqual(new Set(stored.environment), new Set(environment)) && isDeepStrictEqual(stored.command, command)
+    );
+  });
 }
 
 function isAmong({ record }: FoundStack, { ids }: Recognition): boolean {

@@ -3,8 +3,8 @@ import type { ApplyHeader } from "#gen/api/blixard/v1/apply_pb.ts";
 import type { StackService } from "#gen/api/blixard/v1/stack_pb.ts";
 import { parseOrigin } from "#model/applied.ts";
 import { describe, invalid } from "#model/names.ts";
+import { MAXIMUM_SERVICES } from "#model/stack.ts";
 
-const MAXIMUM_SERVICES = 500;
 const MAXIMUM_TEXT_LENGTH = 4096;
 const MAXIMUM_LIST_LENGTH = 1000;
 

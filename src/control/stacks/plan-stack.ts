@@ -36,7 +36,7 @@ export interface StackPlanning extends Pick<Recognition, "id" | "ids"> {
 }
 
 /** A record is one value of the store, and is written in one transaction. */
-const MAXIMUM_STACK_BYTES = 512 * 1024;
+export const MAXIMUM_STACK_BYTES = 1024 * 1024;
 /** An undo may bring back what no longer exists, so a record keeps the names of this many services and objects. */
 const REMEMBERED = 100;
 const MAXIMUM_UNDECLARED = 1000;
@@ -136,14 +136,14 @@ function nameOf({ header: { compose }, id }: StackPlanning, earlier: StoredStack
 
 /** The path that a renamed folder has left is forgotten, because another application may get it. */
 function withOrigin(origins: readonly StackOrigin[], header: ApplyHeader): StackOrigin[] {
-  const { host, path, location, repositoryLocation, compose } = header;
+  const { host, path, location, folderLocation, repositoryLocation, compose } = header;
   if (location === "") return origins.slice(0, MAXIMUM_ORIGINS);
   const { folderId = "", guessedName = "" } = compose ?? {};
   const others = origins.filter(
     (each) => each.location !== location && (folderId === "" || each.folderId !== folderId),
   );
-  const origin = create(StackOriginSchema, { host, path, location, repositoryLocation, folderId, guessedName });
-  return [origin, ...others].slice(0, MAXIMUM_ORIGINS);
+  const place = { host, path, location, folderLocation, repositoryLocation };
+  return [create(StackOriginSchema, { ...place, folderId, guessedName }), ...others].slice(0, MAXIMUM_ORIGINS);
 }
 
 /** The names of objects do not show whether a service is called `my_db` or `my-db`. Only a guessed one has no image. */

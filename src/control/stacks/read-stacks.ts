@@ -15,6 +15,7 @@ import {
 } from "#gen/api/blixard/v1/stack_pb.ts";
 import { StackRecordSchema } from "#gen/store/blixard/store/v1/apply_pb.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
+import { NETWORK_LABEL_PREFIX } from "#model/compose-labels.ts";
 import { namedLike, nameInStackId, placeInStackId } from "#model/stack.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -70,10 +71,14 @@ function deriveRecord(view: StoreView, project: string, id: string, objects: rea
   const headers = [...view.applies.values()]
     .filter(({ value }) => value.appliedFrom === id && value.apply.projects.includes(project))
     .map(({ value }) => value.header);
-  const places = new Map([...(place ? [place] : []), ...headers].map((each) => [each.location, each]));
+  const places = new Map(
+    [...(place ? [{ ...place, folderLocation: "" }] : []), ...headers].map((each) => [each.location, each]),
+  );
   places.delete("");
-  const origins = Array.from(places.values().take(MAXIMUM_ORIGINS), ({ location, repositoryLocation }) =>
-    create(StackOriginSchema, { location, repositoryLocation }),
+  const origins = Array.from(
+    places.values().take(MAXIMUM_ORIGINS),
+    ({ location, folderLocation, repositoryLocation }) =>
+      create(StackOriginSchema, { location, folderLocation, repositoryLocation }),
   );
   const isCompose = objects.filter(isWorkload).some((object) => {
     const workload = findWorkload(view, object);
@@ -125,6 +130,9 @@ export function describeStack(view: StoreView, found: FoundStack): Stack {
       ...service,
       objects: service.objects.filter((object) => existing.has(localPathOf(object))),
       volumes: presentVolumesOf(view, stack.project, service),
+      networks: Object.keys(workloadOf(view, stack.project, service)?.labels ?? {})
+        .filter((key) => key.startsWith(NETWORK_LABEL_PREFIX))
+        .map((key) => key.slice(NETWORK_LABEL_PREFIX.length)),
     })),
     volumes: found.objects.filter(({ kind }) => kind === volumeKind.name).map(({ name }) => name),
   };

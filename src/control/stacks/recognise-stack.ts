@@ -89,12 +89,15 @@ export type Kinship =
   | "same folder"
   /** It has the same path on this machine, or in the same repository, and at least half of the stack's services. */
   | "same place"
-  /** No repository says otherwise, and it has the stack's services, with their images and fingerprints. */
+  /**
+   * No repository says otherwise, and it has the stack's services, with their images and fingerprints. It may be a copy,
+   * or another application from the same template. So it does not get the stack's data.
+   */
   | "same services"
   | "none";
 
 export function kinshipOf(stack: Stack, { header, services }: Omit<StackRequest, "declared">): Kinship {
-  const { location, repositoryLocation } = header;
+  const { location, folderLocation, repositoryLocation } = header;
   const { origins } = stack;
   if (origins.some((origin) => isSameFolder(header, origin))) return "same folder";
   const declared = new Map(services.map((service) => [comparableName(service.name), service]));
@@ -109,7 +112,9 @@ export function kinshipOf(stack: Stack, { header, services }: Omit<StackRequest,
   const here = origins.find((origin) => location !== "" && origin.location === location);
   // Release 0.2.0 has not recorded the folder, and some file systems cannot identify one.
   if (here?.folderId === "") return "same place";
-  if ((isShared || here !== undefined) && isHalf(pairs, present)) return "same place";
+  // The file may have got another name, or it has replaced the TOML that was converted from it.
+  const isBeside = origins.some((origin) => folderLocation !== "" && origin.folderLocation === folderLocation);
+  if ((isShared || isBeside || here !== undefined) && isHalf(pairs, present)) return "same place";
   const agree = (left: string, right: string): boolean => left === right || left === "" || right === "";
   const isAlike = pairs.every(
     ({ known, given }) => agree(known.image, given.image) && agree(known.fingerprint, given.fingerprint),
@@ -133,11 +138,11 @@ export function findRenamed(stacks: readonly Stack[], request: Omit<StackRequest
   if (inFolder.length > 0) return inFolder.find(({ id }) => id === idOfNamedStack(set)) ?? inFolder[0];
   if (stacks.some(({ id }) => id === idOfNamedStack(set))) return undefined;
   // A colleague has renamed the folder first.
-  return guessed.find(
-    (stack) =>
-      stack.origins.some(({ guessedName }) => guessedName === compose.guessedName) &&
-      kinshipOf(stack, request) !== "none",
-  );
+  return guessed.find((stack) => hadFolderName(stack, request.header) && kinshipOf(stack, request) === "same place");
+}
+
+function hadFolderName({ origins }: Stack, { compose }: ApplyHeader): boolean {
+  return origins.some(({ guessedName }) => guessedName !== "" && guessedName === compose?.guessedName);
 }
 
 /**
@@ -152,8 +157,7 @@ export function requireOwnName(stacks: readonly Stack[], id: string, request: Om
   const isGuessed = compose.nameSource === StackNameSource.GUESSED;
   const own = stacks.find((stack) => stack.id === id);
   if (own !== undefined) {
-    const isUnknown = own.services.length + own.origins.length === 0;
-    if (isGuessed && !isUnknown && kinshipOf(own, request) === "none") throw nameTaken(own);
+    if (isGuessed && !isProvenOwn(own, request)) throw nameTaken(own);
     return;
   }
   const earlier = stacks.find((stack) => stack.isCompose && wasAppliedAs(stack, request));
@@ -165,10 +169,18 @@ export function requireOwnName(stacks: readonly Stack[], id: string, request: Om
   );
 }
 
+/** The cluster may have forgotten from where release 0.2.0 has applied a stack. Its services are then all that it knows. */
+function isProvenOwn(stack: Stack, request: Omit<StackRequest, "declared">): boolean {
+  const kinship = kinshipOf(stack, request);
+  if (stack.origins.length === 0) return stack.services.length === 0 || kinship === "same services";
+  return kinship === "same folder" || kinship === "same place";
+}
+
 /** One folder may have the files of several projects, and one path may be used for one project after the other. */
 function wasAppliedAs(stack: Stack, request: Omit<StackRequest, "declared">): boolean {
   const { header, services } = request;
   if (stack.nameSource === StackNameSource.CHOSEN) return false;
+  if (hadFolderName(stack, header) && kinshipOf(stack, request) !== "none") return true;
   const names = new Set(services.map(({ name }) => comparableName(name)));
   const isSameFile = stack.origins.some(
     (origin) =>
@@ -184,9 +196,9 @@ export function nameTaken(stack: Stack): BlixardError {
   const content = services.length === 0 ? "" : `, with ${listFirst(services, NAMED_SERVICES)}`;
   return new BlixardError(
     "STACK_CONFLICT",
-    `the folder gives this file the name ${stack.name}, but stack ${stack.name} seems to be another application${originText(stack)}${content}`,
+    `the folder gives this file the name ${stack.name}, but stack ${stack.name} may be another application${originText(stack)}${content}`,
     {
-      hint: `Give this one its own name: begin the file with \`name: NAME\`. If it is the same application, begin it with \`name: ${stack.name}\`.`,
+      hint: `Give this one its own name: begin the file with \`name: NAME\`. If it is the same application, begin it with \`name: ${stack.name}\`, or apply it once with \`-p ${stack.name}\`.`,
     },
   );
 }

@@ -32,6 +32,12 @@ export const otherChecks: Checks = {
   "VMs and groups that it stops": [{ untested: "Each volume needs a backup, and its users must run." }],
   "an apply's wait for something without a deadline": [REFUSES_NOTHING],
   "listed applies of a project": [REFUSES_NOTHING],
+  "the names of a stack's services, and of their objects and mounts": [
+    {
+      file: "test/integration/stack-services",
+      title: "a record holds the most services with long names, and is refused beyond its size",
+    },
+  ],
   "history of a group": [REFUSES_NOTHING],
   "members of each version that a release compares": [REFUSES_NOTHING],
   "runs that a job remembers": [REFUSES_NOTHING],

@@ -12,6 +12,7 @@ import { readSmallText } from "#config/text-files.ts";
 import type { Position } from "#config/toml-document.ts";
 import { parseYamlDocuments, type YamlNode } from "#config/yaml-documents.ts";
 
+import { MAXIMUM_SERVICES } from "#model/stack.ts";
 import { readEnvFiles } from "../../vm/env-file.ts";
 import { defaultEnvFileIn, type EnvFileChoice, findEnvFiles } from "../find-env-files.ts";
 import { withDependencies } from "./dependencies.ts";
@@ -22,7 +23,6 @@ import { interpolateText, plain } from "./text.ts";
 import { entriesOf, itemsOf, mergeValues, type Origin, Report, textOf, textsOf, type Value, valueAt } from "./value.ts";
 
 export const MAXIMUM_VALUES = 100_000;
-export const MAXIMUM_SERVICES = 500;
 export const MAXIMUM_FILES = 100;
 
 export interface SourceFile {

@@ -1,7 +1,7 @@
 /** A VM has one network, so a project has one too. Its rules keep apart the services that share no network of the file. */
 import { unlessThrown } from "#base/errors.ts";
 import { OUTSIDE } from "#model/network/network-texts.ts";
-import { SERVICE_LABEL } from "#model/compose-labels.ts";
+import { NETWORK_LABEL_PREFIX, SERVICE_LABEL } from "#model/compose-labels.ts";
 import { vmFields } from "#model/vm/vm-fields.ts";
 import { networkOwnerOf } from "../read/dependencies.ts";
 import { entriesOf, flagOf, itemsOf, textOf, textsOf, type Value, valueAt } from "../read/value.ts";
@@ -78,21 +78,55 @@ function declareRules(translation: Translation, members: readonly Member[], netw
     const table = translation.declare("rule", name, origin, to);
     for (const [key, item] of Object.entries({ network: prefix, from, to })) table.set(key, item);
   };
-  for (const name of networks) {
-    const label = `compose.net.${objectName(name)}`;
+  const skipped = findSkipped(translation, members);
+  const current = new Set(networks.map((name) => objectName(name)));
+  const former = new Set([...skipped.values()].flat()).difference(current);
+  for (const name of [...networks, ...former]) {
     for (const { table } of members.filter((member) => member.networks.includes(name)))
-      table.set("labels", new Map([[label, "true"]]));
-    declare(
-      objectName(prefix, name),
-      valueAt(project.root, "networks", name) ?? project.root,
-      `${label}=true`,
-      `${label}=true`,
-    );
+      table.set("labels", new Map([[labelOf(name), "true"]]));
+    const origin = valueAt(project.root, "networks", name) ?? project.root;
+    declare(objectName(prefix, name), origin, selectorOf(name), selectorOf(name));
   }
-  for (const { machine } of members.filter(({ hasClients }) => hasClients)) {
-    declare(`${machine.name}-clients`, machine.services[0].value, OUTSIDE, `${SERVICE_LABEL}=${machine.name}`);
-    translation.attribute(machine.services[0].name, "rule", `${machine.name}-clients`);
+  for (const member of members) {
+    const {
+      name,
+      services: [main],
+    } = member.machine;
+    const own = `${SERVICE_LABEL}=${name}`;
+    const present = skipped.get(member);
+    // A VM that no rule names is open to all, and its first rule would close it.
+    const isClosed = present !== undefined && present.length > 0;
+    if (member.hasClients) declare(`${name}-clients`, main.value, OUTSIDE, own);
+    // The apply leaves out what is attributed to a skipped service.
+    if (member.hasClients && !isClosed) translation.attribute(main.name, "rule", `${name}-clients`);
+    // A skipped service lacks the labels of its new networks until it is applied, so rules stand in for them.
+    for (const network of member.networks.filter((each) => present?.includes(objectName(each)) === false)) {
+      declare(objectName(name, "to", network), main.value, own, selectorOf(network));
+      if (isClosed) declare(objectName(name, "from", network), main.value, selectorOf(network), own);
+    }
   }
+}
+
+function labelOf(network: string): string {
+  return `${NETWORK_LABEL_PREFIX}${objectName(network)}`;
+}
+
+function selectorOf(network: string): string {
+  return `${labelOf(network)}=true`;
+}
+
+/** Returns the members that exist and are not applied now, each with the networks that it is in. */
+function findSkipped({ options }: Translation, members: readonly Member[]): ReadonlyMap<Member, readonly string[]> {
+  const { stack, appliedServices } = options;
+  if (stack === undefined || appliedServices === undefined) return new Map();
+  return new Map(
+    members.flatMap((member) => {
+      const { name, services } = member.machine;
+      const existing = stack.services.find(({ kind, object }) => kind !== "" && object === name);
+      const isApplied = services.some((service) => appliedServices.includes(service.name));
+      return existing === undefined || isApplied ? [] : [[member, existing.networks] as const];
+    }),
+  );
 }
 
 /** Returns every name by which Docker would find one of the machine's services. */

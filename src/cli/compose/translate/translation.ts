@@ -26,6 +26,8 @@ export interface TranslationOptions {
   readonly readsImages?: boolean | undefined;
   /** The cluster has this stack of the project now. */
   readonly stack?: Stack | undefined;
+  /** Only these services are applied, with those that share their VMs. Default: all. */
+  readonly appliedServices?: readonly string[] | undefined;
   /** Its project has these volumes. */
   readonly volumes?: readonly Omit<StoredVolume, "isOfStack">[] | undefined;
   /** Its project has these images. */
