@@ -66,7 +66,11 @@ export async function readState(cluster: SimulatedCluster, driver: Driver): Prom
   const text = JSON.stringify(entries, (key, value: unknown) =>
     key === "image" ? undefined : typeof value === "bigint" ? Number(value) : value,
   );
-  return new Map(JSON.parse(text.replaceAll(VOLUME_NAME, (name) => keys.get(name) ?? name)));
+  const withKeys = text.replaceAll(VOLUME_NAME, (name) => keys.get(name) ?? name);
+  // Volumes are sorted by their names.
+  return new Map(
+    JSON.parse(withKeys, (key, value: unknown) => (key === "volumes" ? (value as string[]).toSorted() : value)),
+  );
 }
 
 function* objectsOf(view: StoreView): Iterable<Entry> {

@@ -98,3 +98,9 @@ story("a service that scales stays a group when another one gets `restart`", asy
   await up([worker]);
   assert.deepEqual(await up([worker, "web: { image: app, restart: always }"]), ["web"]);
 });
+
+story("a job runs although the service whose volume it shares has no replicas", async ({ up }) => {
+  const job = "seed: { image: app, volumes: [data:/data], x-blixard: { job: true } }";
+  assert.deepEqual(await up(["db: { image: app, volumes: [data:/data], scale: 0 }", job]), ["seed"]);
+  assert.deepEqual(await up(["db: { image: app, volumes: [data:/data] }", job]), ["db"]);
+});

@@ -38,7 +38,8 @@ export function planMachines(
   return groupServices(services, volumesOf).map((members) => {
     // The VM ends with its main program, and is named after it.
     const servers = members.filter(({ role, count }) => role === "server" && count !== 0);
-    const [main = members[0]] = LIFETIMES.flatMap((wanted) => servers.filter(({ lifetime }) => lifetime === wanted));
+    const first = members.find(({ count }) => count !== 0) ?? members[0];
+    const [main = first] = LIFETIMES.flatMap((wanted) => servers.filter(({ lifetime }) => lifetime === wanted));
     const further = members.filter((service) => service !== main && service.count !== 0);
     const machine: Machine = {
       name: objectName(translation.prefix, main.name),
