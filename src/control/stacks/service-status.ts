@@ -8,6 +8,7 @@ import { jobKind } from "#kinds/declared/job/job.ts";
 import { urlOf, urlPortOf } from "#kinds/declared/network/route.ts";
 import { membersWithServices } from "#kinds/declared/network/vm-services.ts";
 import { type Standing, standingOf } from "#model/network/serving.ts";
+import { wantedSettings } from "#model/vm/vm-intent.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { listedVmToMessage } from "#wire/vm-message.ts";
@@ -111,7 +112,8 @@ function stateOfTrouble({ phase, vm: { status } }: Member): string {
 }
 
 function portsOf({ vm, selectors }: Workload, members: readonly Member[]) {
-  const { network } = vm?.intent.spec ?? {};
+  // A stopped VM gets its pending settings when it starts.
+  const { network } = (vm?.intent.desiredState === "stopped" ? wantedSettings(vm.intent) : vm?.intent)?.spec ?? {};
   const fixed =
     network !== undefined && "ports" in network ? network.ports.filter(({ hostPort }) => hostPort !== 0) : [];
   const ofVms = [...fixed, ...members.flatMap((member) => member.vm.status.publishedPorts)].map(

@@ -1,6 +1,7 @@
 /** Edits of Compose files that seeds have found to go wrong. A seed repeats only with the same code, and a story always. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
 import { backupPolicyKind } from "#kinds/declared/backup/backup-policy.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
 import { SERVICE_LABEL } from "#model/compose-labels.ts";
@@ -15,6 +16,8 @@ interface Story {
   readonly up: (services: readonly string[], profiles?: readonly string[]) => Promise<readonly string[]>;
   /** Returns the image of each guest, by its service. */
   readonly images: () => Readonly<Record<string, string>>;
+  /** Returns the published ports, as `compose ps` lists them. */
+  readonly ports: () => Promise<readonly number[]>;
   readonly view: () => StoreView;
 }
 
@@ -46,7 +49,11 @@ function story(name: string, tell: (story: Story) => Promise<void>): void {
         Object.fromEntries(
           driver.guests().map(({ request }) => [serviceOf(request.spec.labels), sourceOfImage(request.image)]),
         );
-      await tell({ up, images, view });
+      async function ports(): Promise<readonly number[]> {
+        const [stack] = (await driver.client(ApplyService).listStacks({})).stacks;
+        return stack?.services.flatMap(({ status }) => status?.ports ?? []).map(({ hostPort }) => hostPort) ?? [];
+      }
+      await tell({ up, images, ports, view });
     }
     await cluster.scheduler.run(run());
   });
@@ -103,4 +110,10 @@ story("a job runs although the service whose volume it shares has no replicas", 
   const job = "seed: { image: app, volumes: [data:/data], x-blixard: { job: true } }";
   assert.deepEqual(await up(["db: { image: app, volumes: [data:/data], scale: 0 }", job]), ["seed"]);
   assert.deepEqual(await up(["db: { image: app, volumes: [data:/data] }", job]), ["db"]);
+});
+
+story("a service that an apply changes and stops is listed with its new port", async ({ up, ports }) => {
+  await up(['db: { image: app, volumes: [data:/data], ports: ["5432:5432"] }']);
+  await up(['db: { image: app, volumes: [data:/data], ports: ["6432:5432"], scale: 0 }']);
+  assert.deepEqual(await ports(), [6432]);
 });
