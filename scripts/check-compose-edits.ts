@@ -4,8 +4,9 @@
  *   node_modules/.bin/node scripts/check-compose-edits.ts [--compose PROGRAM] [--edits 5] [--seed 1] FOLDER…
  *
  * Each file with "compose" in its name is applied to a simulated cluster of its own, and then edited and applied again,
- * with `--prune`. After every step, the cluster's services must agree with `docker-compose config`: in their images,
- * commands, variables, ports, mounts, replicas, health checks and dependencies. No file is written, and no image is read.
+ * with `--prune` if a service has left. After every step, the cluster's services must agree with `docker-compose config`:
+ * in their images, commands, variables, ports, mounts, replicas, health checks and dependencies. No file is written, and
+ * no image is read.
  *
  * It prints a line for each file. It fails if a value differs, or if an edit is refused or fails. A file that is refused
  * as it is does not count, because `check-compose.ts` measures that.
@@ -80,8 +81,10 @@ async function check(cluster: SimulatedCluster, path: string, steps: readonly St
   for (const [index, { text, expected }] of steps.entries()) {
     const story = steps.slice(0, index + 1).map(({ name }) => name);
     const sources = { files: [{ path, text }], environment: environmentOf(path), envFiles: [], profiles: [] } as const;
+    // With --prune, an apply would also delete what should have gone with its key.
+    const prune = Object.keys(steps[index - 1]?.expected.services ?? {}).some((name) => !(name in expected.services));
     const outcome = await driver
-      .apply(sources, { prune: true, swapVolumes: true })
+      .apply(sources, { prune, swapVolumes: true })
       .catch((error: unknown) => ({ result: "refused", text: messageOf(error), notes: [] }));
     if (outcome.result === "refused" && index === 0) return ["is refused as it is", outcome.text];
     if (outcome.result !== "succeeded" && outcome.result !== "unchanged")
