@@ -65,3 +65,19 @@ test("a folder does not move in if it lacks what Docker keeps in a VOLUME below 
   await scene.write("shop/db/data/rows", "");
   assert.equal((await run("diff", file())).exitCode, 1);
 });
+
+test("a service that shares a VM does not get an empty volume in place of its folder", async (context) => {
+  const { scene, run } = await createShop(context);
+  const file = (state: string, order = ["web", "worker"]): string => {
+    const mounts = (name: string): string => `media:/var/db/data${name === "worker" ? `, ${state}:/db` : ""}`;
+    const services = order.map((name) => `${name}: { image: $IMAGE, volumes: [${mounts(name)}] }`);
+    return `services: { ${services.join()} }\nvolumes: { media: , state: }`;
+  };
+  assert.equal((await run("apply", file("./state"))).exitCode, 0);
+  for (const order of [undefined, ["worker", "web"], ["worker"]]) {
+    const { exitCode, errors } = await run("apply", file("state", order), "--prune");
+    assert.notEqual(exitCode, 0);
+    assert.match(errors, /service worker would get volume shop-state in place of volume (\S+) at \/db.*-data \1,/s);
+  }
+  assert.deepEqual(scene.vmNames(), ["shop-web"]);
+});

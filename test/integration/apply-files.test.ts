@@ -139,3 +139,14 @@ test("a secret inside a variable is needed, kept and followed like any other", a
   assert.match(exported, /URL=db:\/\/app:\$\{secret:db\}@db/);
   assert.doesNotMatch(output + exported, /hunter/);
 });
+
+test("a file with the name of data is mounted only if the user says what becomes of its writes", async (t) => {
+  const scene = await createApplyScene(t);
+  const path = await scene.write("db.json", "{}");
+  const file = (access: string): string => vmTable("db", `files = ["db.json:/db.json${access}"]`);
+  assert.match((await scene.diff(file(""))).errors, /would be lost at its next start.*use a volume.*:rw/s);
+  assert.throws(() => readMount(`${path}:/db.json`), { code: "USAGE" });
+  assert.equal((await scene.diff(file(":ro"))).exitCode, 1);
+  await applied(scene, file(":rw"));
+  assert.match(await scene.succeed("export"), /:\/db\.json:rw"/);
+});

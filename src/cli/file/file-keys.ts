@@ -31,6 +31,7 @@ import type { VmField } from "#model/vm/vm-fields.ts";
 import { type FileMount, MAXIMUM_MOUNTS } from "#model/vm/vm-files.ts";
 import { secretTargetRule } from "#model/secret/vm-secrets.ts";
 import { escapeReferences } from "#model/applied.ts";
+import { mountText } from "../vm/mount-text.ts";
 import { readMount } from "../vm/read-mount.ts";
 import { variablesKind, writeVariables } from "./file-variables.ts";
 import { ENV_FILE_SUMMARY } from "../vm/env-file.ts";
@@ -203,7 +204,7 @@ const filesValue: FileValue = {
   write(mounts: readonly FileMount[], objectName = "vm") {
     const texts = mounts.map(({ path, readOnly }) => {
       const source = `${objectName}.files${path.replace(/^(.*):/, ".$1")}`;
-      return `${source}:${path}${readOnly ? ":ro" : ""}`;
+      return mountText(source, path, readOnly);
     });
     return mountTexts.write(texts as never);
   },

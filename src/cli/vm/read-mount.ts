@@ -24,6 +24,7 @@ import {
 } from "#model/vm/vm-files.ts";
 import { permissionsOf } from "../local-files.ts";
 import { usageError } from "../usage-error.ts";
+import { hasNameOfData } from "./mount-text.ts";
 
 export const MOUNT_FORM = "SOURCE:PATH[:ro]";
 
@@ -43,6 +44,11 @@ export function readMount(text: string, directory = "."): FileMount {
     usageError(`"${text}" is not ${MOUNT_FORM}`, "Write it like nginx.conf:/etc/nginx/nginx.conf.");
   const root = resolve(directory, source);
   try {
+    if (access === undefined && hasNameOfData(source) && statSync(root).isFile())
+      usageError(
+        `what the program writes to ${source} would be lost at its next start`,
+        "For data, use a volume. Otherwise, add :ro, or :rw for writes that need not last.",
+      );
     return { path, readOnly: access === "ro", ...readContent(root, source) };
   } catch (error) {
     if (error instanceof BlixardError) throw error;

@@ -6,11 +6,13 @@
  * most projects. They are mounted read-only instead: a write then fails, and cannot be lost later.
  */
 import { dirname, posix, relative, sep } from "node:path";
+import { hasNameOfData } from "../../vm/mount-text.ts";
 import { EXTENSION, resolvePath } from "../read/shapes.ts";
 import { entriesOf, flagOf, itemsOf, numberOf, textOf, type Value, valueAt } from "../read/value.ts";
 import { dataFoldersOf, foldersInsideVolumes, hasMountFor } from "./image-folders.ts";
 import { findHostPart, inspectPath, type LocalPath } from "./local-paths.ts";
 import { anonymousVolumeKey, namedVolumeKey, pathVolumeKey } from "./names.ts";
+import { isPreparedAtStart } from "./prepared-files.ts";
 import type { Service } from "./services.ts";
 import type { Translation } from "./translation.ts";
 import { declareVolumes, type VolumeDraft } from "./volumes.ts";
@@ -41,8 +43,6 @@ const MAXIMUM_REQUESTS = 100;
 /** The official images only read these folders, and few files say `:ro` for them. */
 const CONFIGURATION_PATH = /^\/(?:docker-entrypoint(?:-initdb)?\.d|etc\/nginx\/(?:conf\.d|templates))(?:\/|$)/;
 const IS_MISSING = "does not exist, so it becomes an empty folder, as in Docker. If it is a file, create it first.";
-const DATA_FILE =
-  /\.(?:db|sqlite3?|duckdb|rdb|aof|log)$|acme\.json$|(?:^|[\\/._-])(?:db|database|data|state|store)\.(?:json|jsonl|ya?ml|xml|csv|txt)$/i;
 /** Nothing writes to a script, but many commands begin with `chmod +x`, which fails if it is read-only. */
 const SCRIPT = /\.(?:ba)?sh$/;
 
@@ -320,8 +320,12 @@ function sealFile(translation: Translation, { service, value, path, choice }: Re
   const { report, options } = translation;
   const discard = `\`x-blixard.mounts: { ${path}: files }\``;
   const loss = `what the program writes to ${shown} would be lost at its next start. For data, mount its folder. Otherwise, add :ro, or set ${discard}.`;
-  if (DATA_FILE.test(shown) || choice === "volume") return report.refuse(value, loss) ?? false;
+  if (hasNameOfData(shown) || choice === "volume") return report.refuse(value, loss) ?? false;
   if (SCRIPT.test(shown)) return false;
+  if (isPreparedAtStart(service, path)) {
+    const reason = "because the service changes its owner or mode when it starts";
+    return report.note(value, `${shown} stays writable, ${reason}. To keep other changes, mount its folder.`) ?? false;
+  }
   // Changing the mount would restart the service.
   if (
     options.stack?.services.some(({ name, writableFiles }) => name === service.name && writableFiles.includes(path))

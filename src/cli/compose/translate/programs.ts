@@ -3,6 +3,7 @@ import { formatDuration, formatSize } from "#base/quantity.ts";
 import { quoteForShell } from "#base/shell-words.ts";
 import { MAXIMUM_OPEN_FILES } from "#model/vm/container-options.ts";
 import { shellCommand } from "#model/vm/container-fields.ts";
+import { mountText } from "../../vm/mount-text.ts";
 import { joinTexts, literal, plain, type Text } from "../read/text.ts";
 import { entriesOf, flagOf, itemsOf, numberOf, textOf, textsOf, type Value, valueAt } from "../read/value.ts";
 import type { Mount } from "./mounts.ts";
@@ -44,7 +45,7 @@ export function addProgram(translation: Translation, { value }: Service, mounts:
   );
   set("tmpfs", [...textsOf(value, "tmpfs"), ...inMemory]);
   const files = mounts.flatMap((mount) =>
-    mount.kind === "files" ? `${mount.source}:${mount.path}${mount.isReadOnly ? ":ro" : ""}` : [],
+    mount.kind === "files" ? mountText(mount.source, mount.path, mount.isReadOnly) : [],
   );
   table.set("files", files, valueAt(value, "volumes"));
 

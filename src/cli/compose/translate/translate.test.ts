@@ -147,16 +147,33 @@ test("no write to a mounted file is lost: it fails, the file is refused, or the 
   const mounting = (name: string, more = ""): string => services(`a: { image: a, volumes: [./${name}:/file]${more} }`);
   const convert = (name: string, more = "") => convertProject(mounting(name, more), { files: { [name]: "" } });
   const filesOf = (name: string, more = "") => convert(name, more).table("group", "shop-a")["files"];
-  for (const name of ["nginx.conf", "config.json", "metadata.json", "counter"])
+  for (const name of ["nginx.conf", "config.json", "metadata.json", "counter", "database.yml", "seed-data.json"])
     assert.deepEqual(filesOf(name), [`./${name}:/file:ro`]);
   assert.match(convert("counter").notes, /counter is read-only here.*mounts: \{ \/file: files \}/);
   assert.deepEqual(filesOf("start.sh"), ["./start.sh:/file"]);
-  assert.deepEqual(filesOf("db.json", ", x-blixard: { mounts: { /file: files } }"), ["./db.json:/file"]);
-  for (const name of ["a.sqlite", "db.json", "app-state.yml", "app.log"])
+  assert.deepEqual(filesOf("db.json", ", x-blixard: { mounts: { /file: files } }"), ["./db.json:/file:rw"]);
+  for (const name of ["a.sqlite", "db.json", "app-state.yml", "app.log", "sentinel.conf"])
     assert.match(
       problemsOfProject(mounting(name), { files: { [name]: "" } }).join(),
       /would be lost.*mount its folder/,
     );
+});
+
+test("a file stays writable if its service would otherwise fail to change its owner or mode", () => {
+  for (const [keys, path, access] of [
+    ["image: redis:7", "/data/redis.conf", ""],
+    ["image: redis:7", "/etc/redis.conf", ":ro"],
+    ["image: app", "/data/app.conf", ":ro"],
+    ["image: own-broker", "/var/lib/rabbitmq/.erlang.cookie", ""],
+    ["image: app", "/opt/couchdb/etc/local.ini", ""],
+    [`image: app, command: "sh -c 'chmod 400 /etc/key && serve'"`, "/etc/key", ""],
+    [`image: app, entrypoint: [sh, -c, "chown -R 999 /keys/; serve"]`, "/keys/key", ""],
+    [`image: app, command: "sh -c 'chmod +x ./wait-for && ./wait-for db'"`, "/app/wait-for", ""],
+    [`image: app, command: "sh -c 'chmod 400 /other && serve /etc/key'"`, "/etc/key", ":ro"],
+  ] as const) {
+    const project = convertProject(services(`a: { ${keys}, volumes: [./file:${path}] }`), { files: { file: "" } });
+    assert.deepEqual(project.table("group", "shop-a")["files"], [`./file:${path}${access}`], keys);
+  }
 });
 
 test("a service reads what another one writes into a folder inside of its own mount", () => {

@@ -40,3 +40,10 @@ export async function readFailureEvidence(
   // An error must not keep the apply from going back. The list of problems searches again, and reports what fails then.
   return search.catch(() => undefined);
 }
+
+/** Docker lets a program write to a mounted file, so the user of a Compose file does not expect this error. */
+export function hintForService(evidence: ProblemEvidence | undefined): string {
+  return /read-only file system/i.test(evidence?.logLine ?? "")
+    ? "A mounted file is read-only here, also without :ro. To keep writes, mount its folder. For writes that need not last, set `x-blixard.mounts: { PATH: files }`."
+    : "";
+}
