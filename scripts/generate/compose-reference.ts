@@ -40,7 +40,7 @@ A file may have 1 MiB and ${MAXIMUM_YAML_DEPTH} levels, and with its aliases ${c
 |---|---|
 | has no volume | a [group](../how-to/groups.md) |
 | has a volume, or publishes a port at the address of one machine | a VM, which an apply restarts when it has changed |
-| may end by itself: it has no ports and no check, and \`restart\` is \`"no"\` or \`on-failure\`, or it has a command and no \`restart\` while others have one | a VM, which stays stopped when its program has completed, and runs again when the service has changed. For any other such service, set \`x-blixard.job\`. \`x-blixard.job: false\` or a key of groups makes it a group |
+| may end by itself: it has no ports and no check, and \`restart\` is \`"no"\` or \`on-failure\`, or it has a command and no \`restart\` while others have one | a VM, which stays stopped when its program has completed, and runs again when the service has changed. An apply waits a minute for its first run to end, and ten minutes once it has completed before. For any other such service, set \`x-blixard.job\`. \`x-blixard.job: false\` or a key of groups makes it a group |
 | shares a volume, or has \`network_mode: service:NAME\` | [a program](../how-to/containers.md#several-programs-in-one-vm) in the VM of the first such service that has ports, a check or \`restart\`. These need different ports. That one also sees the others' volumes, in \`/.volumes\` |
 | another one waits for with \`service_completed_successfully\` | a [job](../how-to/jobs.md). If it shares a volume, it is a program that runs at each start of the VM |
 
@@ -69,6 +69,7 @@ If the cluster has pulled an image and its registry cannot be asked, \`apply\` a
 | a folder that a service can write to | such a volume. What the folder has moves in once, and later changes there do not follow |
 | a folder that all services mount with \`:ro\`, or at \`/docker-entrypoint-initdb.d\`, \`/docker-entrypoint.d\`, \`/etc/nginx/conf.d\` or \`/etc/nginx/templates\` | [files](../how-to/containers.md#mount-files-and-folders) that each apply sends. A change starts a release |
 | a file | such a file, which is read-only also without \`:ro\`, so that no write is lost. A shell script stays writable for \`chmod\` |
+| a file whose owner or mode the service changes at its start: with \`chown\` or \`chmod\` in its command, or in the folders of PostgreSQL, MySQL, MariaDB, MongoDB, Redis, RabbitMQ, Cassandra or CouchDB | a writable file, with a note. Its changes end with the next start |
 | a file without \`:ro\` whose name says that it has data, such as \`db.json\`, \`app.sqlite\` or \`app.log\` | a refusal. Mount its folder |
 | a path that does not exist | an empty folder, as in Docker |
 | the host's time zone, \`/dev/shm\`, \`/lib/modules\`, or a file such as \`/etc/passwd\` at its own path | nothing, with a note |

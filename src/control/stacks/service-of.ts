@@ -6,6 +6,7 @@ import type { ObjectName } from "#kinds/kind.ts";
 import { describe, listFirst } from "#model/names.ts";
 import { MAIN_PROGRAM } from "#model/program-names.ts";
 import { comparableName, namedLike, nameInStackId } from "#model/stack.ts";
+import type { VmIntent } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { guessServiceName, isFromCompose } from "./guess-services.ts";
 import { describeStack, findRecord, findStacks } from "./read-stacks.ts";
@@ -46,6 +47,12 @@ export function serviceOf(view: StoreView, given: ObjectName, program?: string):
     .filter(({ name }) => program === undefined || program === (name || MAIN_PROGRAM))
     .map(({ name }) => known.find((each) => each.program === name)?.name ?? guessServiceName(workload, name));
   return { stack, services };
+}
+
+/** Returns whether the VM's Compose file suggests that its main program ends by itself. */
+export function mayEndByItself(view: StoreView, { project, name, appliedFrom }: VmIntent): boolean {
+  const services = appliedFrom ? findRecord(view, project, appliedFrom)?.stack.services : undefined;
+  return services?.some(({ kind, object, mayEnd }) => mayEnd && kind === "vm" && object === name) === true;
 }
 
 /** `service web of stack shop` */

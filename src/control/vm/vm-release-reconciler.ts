@@ -20,6 +20,7 @@ import type { EvidencePorts } from "../judge/gather-evidence.ts";
 import { isAboutRequests } from "../judge/judge-requests.ts";
 import { isServing } from "../judge/members.ts";
 import type { Reason, Verdict } from "../judge/verdict.ts";
+import { mayEndByItself } from "../stacks/service-of.ts";
 import { withFailedRelease, withUndoneRelease } from "./plan-vm-release.ts";
 import { followVm, judgeVm, type VmTrial, withRound } from "./vm-trial.ts";
 
@@ -89,7 +90,7 @@ export function createVmReleaseReconciler(options: VmReleaseOptions): Reconciler
         const { state, fault } = stored.value.release ?? {};
         if (state === "failed" && (!isServing(trial.member) || isAboutRequests(fault))) trials.delete(stored.value.id);
         else trials.set(stored.value.id, trial);
-        const verdict = judgeVm(trial);
+        const verdict = judgeVm(trial, mayEndByItself(pass.view(), stored.value));
         const { succeeded = false, revision = 0n } = (await follow(stored, verdict, signal)) ?? {};
         if (revision > (newest ?? 0n)) newest = revision;
         if (!succeeded) return;

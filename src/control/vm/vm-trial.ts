@@ -8,7 +8,7 @@ import type { Clock } from "#base/clock.ts";
 import type { Standing } from "#model/network/serving.ts";
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { isCleanExit } from "#model/vm/vm-exit.ts";
-import type { Vm } from "#model/vm/vm.ts";
+import type { Vm, VmRelease } from "#model/vm/vm.ts";
 import { type EvidencePorts, gatherEvidence, JUDGE_INTERVAL_MS, recallRequests } from "../judge/gather-evidence.ts";
 import { isAboutRequests } from "../judge/judge-requests.ts";
 import { DEFAULT_DEADLINE_MS, hasProved, judgeVersion, newFailuresOf } from "../judge/judge-version.ts";
@@ -28,6 +28,8 @@ export interface VmTrial {
 
 /** A VM whose predecessor had requests is compared for this long. It has no canary, so all clients meet a bad version. */
 const COMPARISON_MS = 60_000;
+/** Nobody knows yet whether such a program is a migration or a worker, and the first apply of a worker waits this long. */
+const FIRST_RUN_MS = 60_000;
 
 export function followVm(known: VmTrial | undefined, vm: Vm, standing: Standing, nowMs: number): VmTrial {
   const earlier = known?.member.vm.intent.restartGeneration === vm.intent.restartGeneration ? known : undefined;
@@ -64,8 +66,8 @@ export async function withRound(ports: EvidencePorts & { readonly clock: Clock }
   return { ...trial, judgedAtMs, evidence: beginEvidence({ newMembers, oldMembers }) };
 }
 
-/** Pure. */
-export function judgeVm({ member, evidence, observedMs }: VmTrial): Verdict {
+/** Pure. @param isLikelyToEnd see `StackService.mayEnd` */
+export function judgeVm({ member, evidence, observedMs }: VmTrial, isLikelyToEnd: boolean): Verdict {
   const { intent, status } = member.vm;
   const { release } = intent;
   const pending = { kind: "pending", reason: "observing", message: "" } as const;
@@ -87,9 +89,14 @@ export function judgeVm({ member, evidence, observedMs }: VmTrial): Verdict {
     deadlineMs: deadlineMsOf(member),
     comparison: { evidence, observedMs, wantedMs: hadRequests ? COMPARISON_MS : 0, patienceMs: DEFAULT_DEADLINE_MS },
   });
-  // A program that still runs after the deadline may have become a server.
-  const awaitsEnd = release?.mustComplete === true && observedMs < DEFAULT_DEADLINE_MS;
-  return verdict.kind === "good" && awaitsEnd ? pending : verdict;
+  // Each attempt gets the whole time, or several that fail would add up to a good one.
+  return verdict.kind === "good" && member.phaseMs < patienceForEndMs(release, isLikelyToEnd) ? pending : verdict;
+}
+
+/** A program that still runs after this time counts as a server. So does one whose predecessor was still running. */
+function patienceForEndMs(release: VmRelease | undefined, isLikelyToEnd: boolean): number {
+  if (release?.mustComplete === true) return DEFAULT_DEADLINE_MS;
+  return isLikelyToEnd && release?.earlier === undefined ? FIRST_RUN_MS : 0;
 }
 
 /** The node ends a boot that takes too long, and knows more about it. But it does not limit the wait for an image. */

@@ -16,6 +16,7 @@ import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { LogService } from "#gen/api/blixard/v1/log_pb.ts";
 import { StackNameSource } from "#gen/api/blixard/v1/stack_pb.ts";
 import { SpanSchema } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { PROVING_MS } from "#model/network/serving.ts";
 import { entryText } from "#view/log/log-texts.ts";
 import { importRequests } from "../workload/object-operations.ts";
 import { runPrograms } from "../world/run-programs.ts";
@@ -185,4 +186,26 @@ scenario("backups go on after `compose down`, and for a volume that has left the
   await down();
   await up(text.replaceAll(/, volumes: \[.*\]|^volumes: .*/gm, ""));
   assert.deepEqual(await night(), ["shop-media"]);
+});
+
+scenario("an apply waits for the first run of a service that may end, and a worker passes", ONE, async (scene) => {
+  const { up } = await startShop(scene);
+  const adding = (name: string): string =>
+    SHOP.replace("services:\n", `services:\n  ${name}: { image: app, restart: "no" }\n`);
+  const doomed = new WeakSet<object>();
+  scene.cluster.observers.add({
+    onStoreChanged() {
+      const { host } = scene.machines[0] ?? assert.fail();
+      const guest = host.guests.get(scene.cluster.view().findVm("shop-migrate")?.intent.id ?? "");
+      if (guest?.state !== "ready" || doomed.has(guest)) return;
+      doomed.add(guest);
+      host.logFiles.write(guest.vmId, "sed: can't open /etc/app.conf: Read-only file system\n");
+      scene.cluster.scheduler.after(PROVING_MS + 5000, () => guest.end("program_failed"));
+    },
+  });
+  const { result, why, failure } = await up(adding("migrate"));
+  assert.equal(result, "went back");
+  assert.match(why, /\(service migrate of stack shop\)$/);
+  assert.match(failure?.hint ?? "", /^A mounted file is read-only here/);
+  assert.equal((await up(adding("listener"))).result, "succeeded");
 });

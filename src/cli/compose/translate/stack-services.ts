@@ -13,6 +13,8 @@ export interface DeclaredMachine {
   readonly machine: Machine;
   readonly kind: string;
   readonly ports: readonly Port[];
+  /** See `StackService.mayEnd`. It is about the main program. */
+  readonly mayEnd: boolean;
 }
 
 export function stackServicesOf(
@@ -20,7 +22,7 @@ export function stackServicesOf(
   machines: readonly DeclaredMachine[],
   plans: { readonly mounts: ReadonlyMap<Service, readonly Mount[]>; readonly images: ReadonlyMap<Service, string> },
 ): readonly StackService[] {
-  return machines.flatMap(({ machine, kind, ports }) =>
+  return machines.flatMap(({ machine, kind, ports, mayEnd }) =>
     [...machine.services, ...machine.idle].map((service, index) =>
       create(StackServiceSchema, {
         name: service.name,
@@ -34,6 +36,7 @@ export function stackServicesOf(
             : [],
         ),
         writableFiles: translation.writableFiles.get(service.name) ?? [],
+        mayEnd: mayEnd && index === 0,
         targetPorts: ports
           .filter((port) => port.service === service)
           .map((port) => `${port.guestPort}/${port.protocol}`),

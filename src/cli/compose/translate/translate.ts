@@ -110,7 +110,8 @@ function declareMachine(translation: Translation, machine: Machine, plans: Plans
   const ports = publishedPortsOf(translation, machine);
   // Only a single VM can be tied to the machine that has an address.
   const isTied = ports.some(({ hostAddress }) => !isOnEveryMachine(hostAddress));
-  const kind = isJob ? "job" : hasVolumes || isTied || staysStopped(machine) ? "vm" : "group";
+  const mayEnd = !isJob && staysStopped(machine);
+  const kind = isJob ? "job" : hasVolumes || isTied || mayEnd ? "vm" : "group";
   const table = translation.declare(kind, name, main.value);
   const after = plans.order.get(machine);
   table.set("image", plans.images.get(main), valueAt(main.value, "image"));
@@ -138,7 +139,7 @@ function declareMachine(translation: Translation, machine: Machine, plans: Plans
     declareBackup(translation, objectName(prefix, service), `${SERVICE_LABEL}=${name}`, backup);
     if (backup !== undefined) translation.attribute(service, "backup-policy", objectName(prefix, service));
   }
-  return { machine, kind, ports, table, networks, hasClients: hasRoutes || ports.length > 0 };
+  return { machine, kind, ports, mayEnd, table, networks, hasClients: hasRoutes || ports.length > 0 };
 }
 
 /** A group would start a program again that has completed, and a job would wait for one that lasts. A VM suits both. */
