@@ -106,18 +106,7 @@ export function problemOf(error: BlixardError, declaration: number | undefined):
 export async function planApply(stored: StoreView, input: ApplyInput, timeMs: number, turns: Turns): Promise<Plan> {
   const { header, declarations } = input;
   const view = withStagedVersions(stored, declarations, input.project);
-  const problems = new Map<string, ApplyProblem>();
-  /** Goes on after a refusal, so that the user gets all problems at once. */
-  function attempt<T>(index: number | undefined, work: () => readonly T[]): readonly T[] {
-    try {
-      return problems.size < MAXIMUM_PROBLEMS ? work() : [];
-    } catch (error) {
-      if (!(error instanceof BlixardError)) throw error;
-      problems.getOrInsertComputed(`${index ?? error.message}`, () => problemOf(error, index));
-      return [];
-    }
-  }
-
+  const { problems, attempt } = createProblemList();
   const targets = new Map<string, DeclaredObject>();
   const named = await flatMapInTurns([...declarations.entries()], turns, ([index, declaration]) =>
     attempt(index, () => {
@@ -136,6 +125,90 @@ export async function planApply(stored: StoreView, input: ApplyInput, timeMs: nu
   const positions = new Map(input.removed?.map((object, index) => [pathOf(object), declarations.length + index]));
   const deleting = findDeleting(view, projects.union(new Set(pruned.map(({ project }) => project))), pruned);
   const leaving = new Map([...deleting, ...pruned].map((object) => [pathOf(object), object]));
+  const draft = createDraft(input, { view, targets, timeMs, stack, declared, leaving });
+  const { planning } = draft;
+  const transitions = await planDeclared(draft, declared, attempt, turns);
+  const facts = {
+    ...input,
+    staying: transitions,
+    undeclared: [...new Set([...pruned, ...(input.removed ? [] : undeclared)])],
+    positions,
+  };
+  const { staying, ...data } = planData(planning, facts, attempt);
+  checkClaims(planning, staying, attempt);
+  const dependencies = planAfter(planning, attempt);
+  if (header.prune && declarations.length === 0 && !(header.pruneAll && header.stackId !== ""))
+    attempt(undefined, refuseEmptyFile);
+  // The object of an invalid declaration would look as if it were no longer declared.
+  const mayPrune = problems.size === 0;
+  const deletions = await flatMapInTurns([...leaving.values()], turns, (object) => {
+    const { target, used } = draft.uses.get(pathOf(object)) ?? {};
+    // The file now names it as an external one.
+    if (used !== undefined && obsolete.includes(object)) return [];
+    const [step] = attempt(positions.get(pathOf(object)) ?? target?.index, () => {
+      if (!mayPrune) return [];
+      return used === undefined ? planDeletion(planning, object) : refusePruningOf(used);
+    });
+    return [transitionOfDeletion(planning, object, step)];
+  });
+  const { steps, waits } = await planOrder(planning, [...staying, ...deletions], attempt, turns);
+  checkTrash(planning, staying, deletions, steps, attempt);
+  const left = named.length < declarations.length ? [] : undeclared.filter((object) => !leaving.has(pathOf(object)));
+  const erased = deletions.filter(({ step }) => step !== undefined && step.change.lostDisks.length > 0);
+  return {
+    steps: problems.size === 0 ? steps : [],
+    waits: problems.size === 0 ? waits : [],
+    warnings: [
+      ...data.warnings,
+      ...describeLeft(search, left),
+      ...describeKept(search, named.length < declarations.length ? [] : keptVolumes),
+      ...(header.prune ? describeSpared(stack.doubtful, otherProjects) : []),
+      ...keptProjects,
+    ],
+    consent: consentTo(erased, data.left),
+    dataNotes: data.notes,
+    leftEmpty: data.leftEmpty.map(pathOf),
+    restartReason: draft.restartReason(),
+    problems: [...problems.values()].toSorted((a, b) => (a.declaration ?? Infinity) - (b.declaration ?? Infinity) || 0),
+    targets: declared,
+    unchanged: problems.size === 0 ? staying.filter(({ step }) => step === undefined).length : 0,
+    appliedFrom: stack.id,
+    stack,
+    prunedVmIds: pruned.flatMap(({ vm }) => vm?.intent.id ?? []),
+    versions: declaredVersions(planning),
+    leavingMembers: planning.leavingVms.filter((vm) => isMemberInApply(planning, vm)),
+    dependencies,
+    projects: [...projects.union(new Set(pruned.map(({ project }) => project)))].toSorted(),
+    mayDisplaceVms: steps.some(({ change, stage }) => stage.kind === "prune" && change.kind === "vm"),
+  };
+}
+
+function createProblemList() {
+  const problems = new Map<string, ApplyProblem>();
+  /** Goes on after a refusal, so that the user gets all problems at once. */
+  function attempt<T>(index: number | undefined, work: () => readonly T[]): readonly T[] {
+    try {
+      return problems.size < MAXIMUM_PROBLEMS ? work() : [];
+    } catch (error) {
+      if (!(error instanceof BlixardError)) throw error;
+      problems.getOrInsertComputed(`${index ?? error.message}`, () => problemOf(error, index));
+      return [];
+    }
+  }
+  return { problems, attempt };
+}
+
+interface Scope extends Pick<Planning, "view" | "targets" | "timeMs" | "stack"> {
+  readonly declared: readonly DeclaredObject[];
+  /** The keys are their paths. */
+  readonly leaving: ReadonlyMap<string, StoredObject>;
+}
+
+type Draft = ReturnType<typeof createDraft>;
+
+/** Returns what the planners of single objects are given, and what they report while they work. */
+function createDraft(input: ApplyInput, { view, targets, timeMs, stack, declared, leaving }: Scope) {
+  const { header } = input;
   const isInApply = (object: ObjectName): boolean => targets.has(pathOf(object)) || leaving.has(pathOf(object));
   const uses = new Map<string, { readonly target: DeclaredObject; readonly used: UsedObject }>();
   const { view: planned, add } = createPlannedView(view, targets, isInApply, reserveAddresses(input));
@@ -171,6 +244,16 @@ export async function planApply(stored: StoreView, input: ApplyInput, timeMs: nu
       throw error;
     },
   };
+  return { planning, add, uses, restartReason: () => restartReason };
+}
+
+/** Each object comes after what it uses. */
+async function planDeclared(
+  { planning, add }: Draft,
+  declared: readonly DeclaredObject[],
+  attempt: Attempt,
+  turns: Turns,
+): Promise<readonly Transition[]> {
   const refuseTakeover = createTakeoverCheck(planning);
   const plan = (some: readonly DeclaredObject[], planOne: (target: DeclaredObject) => Transition | undefined) =>
     flatMapInTurns(some, turns, (target) =>
@@ -185,67 +268,17 @@ export async function planApply(stored: StoreView, input: ApplyInput, timeMs: nu
     declared.filter(({ declaration }) => declaration.content.case === name);
   const objects = inOrderOfUse(ofCase("object"), attempt);
   const planObjects = (some: readonly DeclaredObject[]) => plan(some, (target) => planObject(planning, target, add));
-  const transitions = [
+  return [
     ...(await planObjects(objects.filter((each) => !ownsVms(each)))),
     ...(await plan([...ofCase("image"), ...ofCase("template")], (target) => planImageOrTemplate(planning, target))),
     ...(await plan(ofCase("vm"), createVmPlanner(planning))),
     ...(await planObjects(objects.filter(ownsVms))),
   ];
-  const facts = {
-    ...input,
-    staying: transitions,
-    undeclared: [...new Set([...pruned, ...(input.removed ? [] : undeclared)])],
-    positions,
-  };
-  const { staying, ...data } = planData(planning, facts, attempt);
-  checkClaims(planning, staying, attempt);
-  const dependencies = planAfter(planning, attempt);
-  if (header.prune && declarations.length === 0 && !(header.pruneAll && header.stackId !== ""))
-    attempt(undefined, refuseEmptyFile);
-  // The object of an invalid declaration would look as if it were no longer declared.
-  const mayPrune = problems.size === 0;
-  const deletions = await flatMapInTurns([...leaving.values()], turns, (object) => {
-    const { target, used } = uses.get(pathOf(object)) ?? {};
-    // The file now names it as an external one.
-    if (used !== undefined && obsolete.includes(object)) return [];
-    const [step] = attempt(positions.get(pathOf(object)) ?? target?.index, () => {
-      if (!mayPrune) return [];
-      if (used === undefined) return planDeletion(planning, object);
-      const message = `--prune would delete ${describeObject(used)}, which is no longer declared`;
-      throw new BlixardError("OBJECT_IN_USE", message, { field: used.field, hint: "Declare it again." });
-    });
-    return [transitionOfDeletion(planning, object, step)];
-  });
-  const { steps, waits } = await planOrder(planning, [...staying, ...deletions], attempt, turns);
-  checkTrash(planning, staying, deletions, steps, attempt);
-  const left = named.length < declarations.length ? [] : undeclared.filter((object) => !leaving.has(pathOf(object)));
-  const erased = deletions.filter(({ step }) => step !== undefined && step.change.lostDisks.length > 0);
-  return {
-    steps: problems.size === 0 ? steps : [],
-    waits: problems.size === 0 ? waits : [],
-    warnings: [
-      ...data.warnings,
-      ...describeLeft(search, left),
-      ...describeKept(search, named.length < declarations.length ? [] : keptVolumes),
-      ...(header.prune ? describeSpared(stack.doubtful, otherProjects) : []),
-      ...keptProjects,
-    ],
-    consent: consentTo(erased, data.left),
-    dataNotes: data.notes,
-    leftEmpty: data.leftEmpty.map(pathOf),
-    restartReason,
-    problems: [...problems.values()].toSorted((a, b) => (a.declaration ?? Infinity) - (b.declaration ?? Infinity) || 0),
-    targets: declared,
-    unchanged: problems.size === 0 ? staying.filter(({ step }) => step === undefined).length : 0,
-    appliedFrom: stack.id,
-    stack,
-    prunedVmIds: pruned.flatMap(({ vm }) => vm?.intent.id ?? []),
-    versions: declaredVersions(planning),
-    leavingMembers: planning.leavingVms.filter((vm) => isMemberInApply(planning, vm)),
-    dependencies,
-    projects: [...projects.union(new Set(pruned.map(({ project }) => project)))].toSorted(),
-    mayDisplaceVms: steps.some(({ change, stage }) => stage.kind === "prune" && change.kind === "vm"),
-  };
+}
+
+function refusePruningOf(used: UsedObject): never {
+  const message = `--prune would delete ${describeObject(used)}, which is no longer declared`;
+  throw new BlixardError("OBJECT_IN_USE", message, { field: used.field, hint: "Declare it again." });
 }
 
 /** @throws BlixardError INVALID_ARGUMENT, PERMISSION_DENIED */
