@@ -34,8 +34,8 @@ export type Driver = Awaited<ReturnType<typeof startDriver>>;
 
 const CAPACITY = { vcpus: 64, memoryBytes: 2 ** 37, diskBytes: 2 ** 42 };
 const STEP_MS = 200;
-/** An apply that takes longer waits for something that never happens. */
-const LIMIT_MS = 3 * 60_000;
+/** An apply that takes longer waits for something that never happens. Each service that may end can take a minute. */
+const LIMIT_MS = 8 * 60_000;
 /** Three crashes and the pauses between them take less. */
 const CRASH_LOOP_MS = 30_000;
 
