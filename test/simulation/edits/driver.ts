@@ -24,8 +24,9 @@ export interface Outcome {
   readonly result: string;
   /** Has all that the user reads: problems with their hints, warnings, the failure and notes. */
   readonly text: string;
-  /** The translation has made these. */
+  /** The translation has made these two. The objects have the form `KIND NAME`. */
   readonly notes?: readonly string[];
+  readonly declared?: readonly string[];
   /** The apply has succeeded before it was taken back. */
   readonly hasFailedLater?: boolean;
 }
@@ -117,7 +118,8 @@ export async function startDriver(cluster: SimulatedCluster, onBoot: (guest: Sim
       const request = await prepareApply(client, cluster.view(), sources);
       const messages = messagesOf(request, { ...request.header, ...flags });
       const hasLateFault = sources.files[0].text.includes('"FAULT":"later"');
-      return { ...(await follow(client(ApplyService).apply(messages), hasLateFault)), notes: request.notes };
+      const declared = request.tables.map(({ format, declaration }) => `${format.kind} ${declaration.name}`);
+      return { ...(await follow(client(ApplyService).apply(messages), hasLateFault)), notes: request.notes, declared };
     },
     undo: (consent: Partial<ConsentFields> = {}): Promise<Outcome> => follow(client(ApplyService).undoApply(consent)),
     /** Lets the programs run until the condition holds. Resolves with false if it never does. */

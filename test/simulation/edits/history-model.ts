@@ -4,13 +4,14 @@
  */
 import assert from "node:assert/strict";
 import { isDeepStrictEqual } from "node:util";
+import { allKinds } from "#kinds/all-kinds.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
 import { jobKind } from "#kinds/declared/job/job.ts";
 import { isBeingDeleted, wantedSettings } from "#model/vm/vm-intent.ts";
 import type { SimulatedGuest } from "#runtime/simulated/simulated-host.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { type ClusterState, settle } from "./cluster-state.ts";
-import { type ComposeFile, definitionOf, mountsOf, type Service } from "./compose-file.ts";
+import { type ComposeFile, definitionOf, mountsOf, type Service, STACK } from "./compose-file.ts";
 import type { Driver } from "./driver.ts";
 
 /** These kinds have data, or open it. They stay until the user deletes them. */
@@ -61,6 +62,31 @@ function meaningOf(service: Service, file: ComposeFile) {
     // The members of a group must then pass their check.
     isAwaited: all.includes(`"${service.name}":{"condition":"service_healthy"}`),
   };
+}
+
+function objectsIn(view: StoreView): readonly string[] {
+  const objects = allKinds.flatMap((kind) =>
+    Array.from(view.objects(kind), ({ metadata }) => [kind.name, metadata.name]),
+  );
+  return objects.filter(([, name]) => name?.startsWith(STACK)).map((each) => each.join(" "));
+}
+
+/** Each name that a service gives to an object has its ID, or the number in its name. No other service has those. */
+function numbersIn(text: string): readonly number[] {
+  return Array.from(text.matchAll(/(?:db|web|worker|site|token|conf)(\d+)/g), ([, number]) => Number(number));
+}
+
+/** Returns whether it belongs to a service that has left the file, or whose profile is not chosen. */
+function isOfOthers(subject: string, { services }: ComposeFile): boolean {
+  const applied = services.filter(({ profile }) => profile !== "omitted");
+  const numbers = new Set(applied.flatMap(({ id, name }) => [id, ...numbersIn(name)]));
+  return numbersIn(subject).some((number) => !numbers.has(number));
+}
+
+interface Applied {
+  readonly hasPruned: boolean;
+  /** See `Outcome`. */
+  readonly declared: readonly string[];
 }
 
 export function createHistoryModel(view: () => StoreView) {
@@ -117,11 +143,15 @@ export function createHistoryModel(view: () => StoreView) {
     forgetFile: (): void => void (matched = undefined),
 
     /** Call it when an apply of a good file has succeeded. */
-    async checkApply(file: ComposeFile, hasPruned: boolean, driver: Driver): Promise<void> {
+    async checkApply(file: ComposeFile, { hasPruned, declared }: Applied, driver: Driver): Promise<void> {
       await settle(view, driver);
       for (const service of file.services) checkService(service, file, driver.guests());
       const orphans = [...workloadsIn(view()).keys()].filter((who) => file.services.every(({ id }) => id !== who));
       if (hasPruned) assert.deepEqual(orphans, [], "programs that have left the file are there after --prune");
+      const sparesSome = orphans.length > 0 || file.services.some(({ profile }) => profile === "omitted");
+      const maySpare = (subject: string): boolean => sparesSome && (isOfOthers(subject, file) || SHARED.test(subject));
+      const left = objectsIn(view()).filter((each) => !declared.includes(each) && !KEPT.test(each) && !maySpare(each));
+      assert.equal(left.join(), "", `${left.join(", ")} should have gone with a key`);
       matched = file;
     },
   };
@@ -139,17 +169,12 @@ export function fileForNewCluster({ services }: ComposeFile, state: ClusterState
 
 /** Only data, orphans and services whose profile is not chosen may differ. */
 export function checkAgainstNew({ services }: ComposeFile, state: ClusterState, fresh: ClusterState): void {
-  // Each name that a service gives to an object has its ID, or the number in its name. No other service has those.
-  const numbersIn = (text: string): readonly number[] =>
-    Array.from(text.matchAll(/(?:db|web|worker|site|token|conf)(\d+)/g), ([, number]) => Number(number));
   const applied = services.filter(({ profile }) => profile !== "omitted");
-  const numbers = new Set(applied.flatMap(({ id, name }) => [id, ...numbersIn(name)]));
   const listed = [...state.keys()].filter((subject) => subject.startsWith("listed ")).map((each) => each.split(" ")[1]);
   const spared = listed.filter((name) => applied.every((service) => service.name !== name));
   const omitted = services.filter(({ profile }) => profile === "omitted").map(({ name }) => name);
   for (const subject of new Set([...fresh.keys(), ...state.keys()])) {
-    const isOfOthers = numbersIn(subject).some((number) => !numbers.has(number));
-    if (spared.length > 0 && isOfOthers) continue;
+    if (spared.length > 0 && isOfOthers(subject, { services })) continue;
     const mayDiffer = fresh.has(subject) ? spared.some((name = "") => omitted.includes(name)) : spared.length > 0;
     if ((mayDiffer && SHARED.test(subject)) || (KEPT.test(subject) && !fresh.has(subject))) continue;
     const [had, wanted] = [state, fresh].map((each) => ({ [subject]: each.get(subject) }));

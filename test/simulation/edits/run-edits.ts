@@ -121,7 +121,7 @@ async function editAndApply(
     assert.match(outcome.result, /^(?:succeeded|unchanged)$/, "a good file fails");
     const running = applied.filter((service) => definitionOf(service, file).activity === "runs");
     model.checkFile({ services: running }, driver.guests(), outcome.text);
-    await history.checkApply(file, prune, driver);
+    await history.checkApply(file, { hasPruned: prune, declared: outcome.declared ?? [] }, driver);
     return outcome;
   }
 
