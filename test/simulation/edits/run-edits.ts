@@ -9,7 +9,7 @@ import { hash } from "node:crypto";
 import { messageOf } from "#base/errors.ts";
 import type { ConsentFields } from "#control/apply/consent.ts";
 import { ApplyState } from "#gen/api/blixard/v1/apply_pb.ts";
-import { createSeededRandom, type SeededRandom } from "#test/support/seeded-random.ts";
+import { createSeededRandom } from "#test/support/seeded-random.ts";
 import type { RunResult } from "../simulate.ts";
 import type { SimulatedCluster } from "../world/cluster.ts";
 import { type ClusterState, readState } from "./cluster-state.ts";
@@ -30,7 +30,7 @@ export async function runEdits(seed: number, onLine?: (line: string) => void): P
     onLine?.(line);
   }
   async function run(): Promise<void> {
-    const { file, state } = await cluster.scheduler.run(editAndApply(cluster, createSeededRandom(seed), tell));
+    const { file, state } = await cluster.scheduler.run(editAndApply(cluster, seed, tell));
     const other = await createSmallCluster(seed);
     checkAgainstNew(file, state, await other.scheduler.run(applyOnce(other, fileForNewCluster(file, state))));
   }
@@ -51,7 +51,7 @@ async function applyOnce(cluster: SimulatedCluster, file: ComposeFile): Promise<
 
 async function editAndApply(
   cluster: SimulatedCluster,
-  random: SeededRandom,
+  seed: number,
   tell: (line: string) => void,
 ): Promise<{ readonly file: ComposeFile; readonly state: ClusterState }> {
   const isOnWayBack = (): boolean =>
@@ -65,7 +65,9 @@ async function editAndApply(
     model.onBoot(guest);
     history.onBoot(guest);
   });
-  const editor = createEditor(random);
+  // The options depend on the cluster's answers. With shared numbers, a change of the product would give a seed other edits.
+  const [ofStory, random] = [createSeededRandom(seed), createSeededRandom(~seed)];
+  const editor = createEditor(ofStory);
 
   async function attempt(
     send: (consent: Partial<ConsentFields>) => Promise<Outcome>,
@@ -129,7 +131,7 @@ async function editAndApply(
   await apply(file, false);
   for (let count = 1; count <= EDITS; count++) {
     const edit = editor.edit(file);
-    const fate = random.pick(["stays", "stays", "stays", "crashes", "is undone"] as const);
+    const fate = ofStory.pick(["stays", "stays", "stays", "crashes", "is undone"] as const);
     // The model of data could not tell an orphan from its renamed successor, or from a service that is added later.
     const mayKeepOrphans = count === EDITS && !edit.name.startsWith("rename");
     tell(`--- ${edit.name}, which ${fate}`);
@@ -137,7 +139,7 @@ async function editAndApply(
     const { result } = await apply(tried, !edit.keepsData, mayKeepOrphans);
     if (fate === "is undone" && result === "succeeded") await insist(driver.undo, [], !edit.keepsData);
     if (fate !== "stays") history.forgetFile();
-    file = fate === "stays" || random.chance(0.5) ? edit.file : file;
+    file = fate === "stays" || ofStory.chance(0.5) ? edit.file : file;
     if (fate !== "stays") await apply(file, !edit.keepsData, mayKeepOrphans);
     if (!mayKeepOrphans) names = new Set(file.services.map(({ name }) => name));
   }
