@@ -146,28 +146,28 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     right: "[...before.mounts, ...after.mounts]",
     wrong: "[...before.mounts]",
     mix: "edits",
-    seed: 144,
+    seed: 70,
   },
   "unasked-swap": {
     file: "control/apply/plan-data.ts",
     right: "isRollback && !splitsData(planning.view, change)",
     wrong: "isRollback",
     mix: "edits",
-    seed: 57,
+    seed: 307,
   },
   "forgotten-rename": {
     file: "cli/compose/translate/volume-names.ts",
     right: "serviceOf(wish)?.exists === true",
     wrong: "true",
     mix: "edits",
-    seed: 5,
+    seed: 107,
   },
   "lasting-port": {
     file: "control/stacks/plan-stack.ts",
     right: 'DISPOSABLE_KINDS = ["service", ',
     wrong: "DISPOSABLE_KINDS = [",
     mix: "edits",
-    seed: 1,
+    seed: 128,
   },
 };
 
