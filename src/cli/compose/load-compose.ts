@@ -46,7 +46,7 @@ export async function loadCompose(
   const given = await readComposeFiles(context, choice);
   const found = await findStack(context, given, choice.project, { withoutStatus: true });
   await refuseMovedFolder(found);
-  const selection = choice.only ?? { services: found.loaded.activeServices };
+  const selection = withNeighbours(choice.only ?? { services: found.loaded.activeServices }, found);
   const request = requestFor(given, found, selection);
   const { path } = request.files[0];
   function convert(options: TranslationOptions) {
@@ -114,6 +114,15 @@ export async function loadCompose(
   // The list of notes still grows when the images are read.
   const header = { ...found.header, compose: compose && { ...compose, substitutes, shownNotes } };
   return { path, isFolder: false, impliesRestart: true, withImageVolumes, header, ...loaded };
+}
+
+/** A service can leave a VM that it shares only if that VM is applied too. Otherwise, it would run twice, or its neighbour not at all. */
+function withNeighbours(selection: ServiceSelection, { stack, serviceNames }: StackOfFiles): ServiceSelection {
+  const running = stack?.services.filter(({ kind }) => kind !== "") ?? [];
+  const workloads = new Map(running.map(({ name, kind, object }) => [comparableName(name), `${kind}/${object}`]));
+  const touched = new Set(selection.services.flatMap((name) => workloads.get(comparableName(name)) ?? []));
+  const neighbours = serviceNames.filter((name) => touched.has(workloads.get(comparableName(name)) ?? ""));
+  return { ...selection, services: [...new Set([...selection.services, ...neighbours])] };
 }
 
 /**

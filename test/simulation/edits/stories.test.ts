@@ -117,3 +117,12 @@ story("a service that an apply changes and stops is listed with its new port", a
   await up(['db: { image: app, volumes: [data:/data], ports: ["6432:5432"], scale: 0 }']);
   assert.deepEqual(await ports(), [6432]);
 });
+
+story("two services part although the profile of one of them is not chosen", async ({ up, images }) => {
+  const admin = "admin: { image: app, profiles: [tools] }";
+  await up([admin, 'web: { image: app, network_mode: "service:admin" }'], ["tools"]);
+  await up(["web: { image: app }", 'admin: { image: app, profiles: [tools], network_mode: "service:web" }']);
+  assert.deepEqual(Object.keys(images()), ["web"]);
+  await up(["web: { image: app }", admin]);
+  assert.deepEqual(Object.keys(images()).toSorted(), ["admin", "web"]);
+});
