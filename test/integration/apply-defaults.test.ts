@@ -118,7 +118,7 @@ function fileOf(isFull: boolean): string {
       'sampling = "5%"\nalias = "www.test"\nstrip_prefix = true\nsticky = true',
     ),
     table("volume", 'size = "1MiB"', 'max_size = "1GiB"\ncopies = 2\nmin_copies = 1\nprotect = true'),
-    table("notifier", 'url = "https://chat.test/hook"\nformat = "slack"', 'only_failures = true'),
+    table("notifier", 'url = "https://chat.test/hook"\nformat = "slack"', "only_failures = true"),
     vmTable("db", keys(...VM_KEYS, 'restart = "always"\nlifetime = "1h"\naliases = ["data"]')),
     groupTable("web", keys(...VM_KEYS, 'count = 3\nsurge = 2\ncanary = "1m"\nafter = "db"\nbefore = "task"')),
     vmTable("task", "on_demand = true", keys(...VM_KEYS, 'retries = 2\ntime_limit = "5m"')).replace("vm]", "job]"),
