@@ -18,7 +18,7 @@ async function applyAndUndo(scene: ApplyScene, name: string, first: string, seco
   const { exitCode, errors } = await scene.run("diff", "-f", path);
   assert.equal(exitCode, 1, errors);
   await scene.succeed("apply", "-f", path);
-  await scene.succeed("undo");
+  await scene.succeed("undo", "--stack", name === "compose.yaml" ? "shop" : name);
   await scene.write(name, first);
   await scene.succeed("diff", "-f", path);
 }
