@@ -92,7 +92,7 @@ for (const [program, name] of [
     await scene.write("web/page", "two");
     const { exitCode, output, errors } = await scene.apply(FILE);
     assert.equal(exitCode, 0, errors);
-    assert.match(output, /its source has new content/);
+    assert.match(output, /~ image web\n +its name stands for the new version/);
     assert.match(errors, /importing.* of [\d.]+ KiB/);
     assert.equal(layersOf()[0], base);
   });

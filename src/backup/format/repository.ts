@@ -78,6 +78,8 @@ export class Repository {
   /** The size of chunks, as the target has them. */
   sentBytes = 0;
   receivedBytes = 0;
+  /** An archived chunk can look readable, so only the mark of a reader makes the next backup write it again. */
+  marksArchivedChunks = true;
   readonly #codec: Codec;
   readonly #project: string;
   readonly #damaged = new Set<string>();
@@ -315,8 +317,8 @@ export class Repository {
     // Each scrub reads the marked chunks, and a bucket with versions would keep every further mark.
     const isMarked = this.#marked.has(id);
     const object = await this.objects.getChunk(key).catch(async (error: unknown) => {
-      // A backup sees by itself that a chunk is archived. Otherwise, the scrubs would mark all old chunks of such a bucket.
-      if (!isMarked && toBlixardError(error).code !== "BACKUP_ARCHIVED") await this.objects.tryMark(mark);
+      const isSpared = !this.marksArchivedChunks && toBlixardError(error).code === "BACKUP_ARCHIVED";
+      if (!isMarked && !isSpared) await this.objects.tryMark(mark);
       throw error;
     });
     if (object === undefined) {

@@ -33,6 +33,8 @@ export async function scrubChunks(
   chunksInRound = CHUNKS_IN_ROUND,
 ): Promise<ScrubResult> {
   const { repository } = job;
+  // Over a month, scrubs would mark all old chunks of a bucket that archives them, and the list of marks has a limit.
+  repository.marksArchivedChunks = false;
   const marked = await repository.loadDamage();
   const unneeded = new Set(marked);
   // The IDs are hashes, so each folder has about as many.
