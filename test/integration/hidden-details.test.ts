@@ -15,6 +15,7 @@ import { rulesOf } from "#api/call/method-rules.ts";
 import { PlannedChangeSchema } from "#gen/api/blixard/v1/apply_pb.ts";
 import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { ImageSchema } from "#gen/api/blixard/v1/image_pb.ts";
+import { StackServiceSchema } from "#gen/api/blixard/v1/stack_pb.ts";
 import { FileMountSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
@@ -117,9 +118,11 @@ test("no call shows a role more than it may read", async (context) => {
     const hidden = [
       ...methodsOfUsers.reduce((found, { output }) => found.union(fieldsIn(output)), new Set<DescField>()),
     ];
-    // A plan repeats planted settings, and an archive has only a digest.
+    // A plan repeats planted settings. An archive has only a digest, and a fingerprint is a hash.
     const isDerived = (field: DescField) =>
-      field.parent === PlannedChangeSchema || field === FileMountSchema.field.archive;
+      field.parent === PlannedChangeSchema ||
+      field === FileMountSchema.field.archive ||
+      field === StackServiceSchema.field.fingerprint;
     const missing = hidden.filter(
       (field) => audienceOf(field) !== "viewers" && !planted.has(field) && !isDerived(field),
     );
