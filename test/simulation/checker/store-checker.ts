@@ -81,7 +81,7 @@ export function checkStore(cluster: SimulatedCluster): void {
 /** It does not ask the scheduler, whose answer is what is being checked. */
 function certainlyFits(view: StoreView, { intent: { spec } }: Vm, node: Node): boolean {
   const hasRules = spec.constraints.length + spec.affinity.length + spec.antiAffinity.length > 0;
-  const isOpen = isAnswering(node) && !node.cordoned && !hasStopped(node);
+  const isOpen = isAnswering(node) && !node.cordoned && !hasStopped(node) && node.driveFault === undefined;
   return isOpen && !hasRules && view.allocation(node.id).vmCount === 0;
 }
 
