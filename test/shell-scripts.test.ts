@@ -17,12 +17,12 @@ const EXEMPT = [
   "examples/postgres/build",
   "examples/postgres/start-postgres",
   "examples/shop/build",
-  "images/demo/disks",
+  "guest/boot/disks",
   "images/demo/index.cgi",
-  "images/demo/init",
-  "images/demo/power-button",
-  "images/demo/ssh-session",
-  "images/demo/udhcpc-script",
+  "guest/boot/init",
+  "guest/boot/power-button",
+  "guest/boot/ssh-session",
+  "guest/boot/udhcpc-script",
   "scripts/check-node-optimizer.sh",
 ];
 

@@ -199,7 +199,7 @@ describe("folders", () => {
   });
 
   test("every top folder says what it is for in its README.md", () => {
-    const described = /^(?:bench|deploy|images|scripts|(?:src|test)(?:\/(?!gen$)[^/]+)?)$/;
+    const described = /^(?:bench|deploy|guest|images|scripts|(?:src|test)(?:\/(?!gen$)[^/]+)?)$/;
     const readmes = [...new Set(tracked.flatMap(foldersAbove))]
       .filter((folder) => described.test(folder))
       .map((folder) => `${folder}/README.md`);
@@ -290,7 +290,7 @@ describe("files", () => {
   });
 
   test("names are kebab-case", () => {
-    const named = tracked.filter((file) => /^(src|test|scripts|images|bench)\//.test(file));
+    const named = tracked.filter((file) => /^(src|test|scripts|guest|images|bench)\//.test(file));
     const generated = /^src\/gen\/.*_pb\.ts$/;
     const plain = /^[a-z0-9]+(-[a-z0-9]+)*(\.[a-zA-Z0-9]+)*$|^README\.md$/;
     assert.deepEqual(

@@ -17,10 +17,15 @@ export function createDemoImageStep({ repositoryDir, cacheDir, pinnedNode }) {
   const parts = ["agent-hooks.ts", "agent-program.ts"].map((name) =>
     join(repositoryDir, "src", "runtime", "qemu", "seed", name),
   );
-  const command = [pinnedNode, join(sourceDir, "build.ts"), "--out", partialDir];
+  const folders = [
+    sourceDir,
+    join(cacheDir, "kernel"),
+    ...["boot", "kernel"].map((name) => join(repositoryDir, "guest", name)),
+  ];
+  const command = [pinnedNode, join(repositoryDir, "guest", "kernel", "build.ts"), "--out", partialDir];
   return {
     name: "demo image",
-    findMissing: () => (isPresent(builtDir, [sourceDir, join(cacheDir, "kernel"), ...parts]) ? [] : ["the demo image"]),
+    findMissing: () => (isPresent(builtDir, [...folders, ...parts]) ? [] : ["the demo image"]),
     describe: () => [command.join(" ")],
     run: async (say) => {
       rmSync(partialDir, { recursive: true, force: true });

@@ -6,7 +6,7 @@
 //   node_modules   the locked packages, with the pinned Node.js      (npm ci, no install scripts)
 //   system         QEMU, and what a minimal system lacks             (apt-get install)
 //   tool cache     etcd, busybox, prometheus, python, kernel  (apt-get download, unpacked, not installed)
-//   demo image     built from the tool cache                         (images/demo/build.ts)
+//   demo image     built from the tool cache                         (guest/kernel/build.ts)
 //   bundle         the program as it is shipped                      (scripts/build.ts)
 //
 // With --prepare, it is npm's script of that name, the only one that runs for an install from git. It then builds what

@@ -94,7 +94,7 @@ const END_TO_END_IN_CI = [
 ];
 
 export const SUITES: readonly Suite[] = [
-  { ...CI, files: ["images/{agent,kvm-probe}/build.test.ts"], needs: ["compiler"] },
+  { ...CI, files: ["guest/agent/build.test.ts", "images/kvm-probe/build.test.ts"], needs: ["compiler"] },
   { ...UNITS, files: SLOW_UNITS, level: "ci", sharedProcess: "slow-units" },
   { ...SIMULATIONS, files: SLOW_SCENARIOS, level: "ci", sharedProcess: "slow-simulations" },
   // One process for all of them would be the last to end.
@@ -112,7 +112,7 @@ export const SUITES: readonly Suite[] = [
   { ...UNITS, files: filesIn("test/simulation", "simulator") },
   { ...SIMULATIONS, files: ["test/simulation/scenarios/[a-l]*"], sharedProcess: "simulations-a-to-l" },
   { ...SIMULATIONS, files: ["test/simulation/**"], sharedProcess: "simulations" },
-  { ...UNITS, files: ["test/*", "{bench,images,scripts}/**", "test/**/support/**"], sharedProcess: "tools" },
+  { ...UNITS, files: ["test/*", "{bench,guest,images,scripts}/**", "test/**/support/**"], sharedProcess: "tools" },
   { ...QUICK, files: filesIn("test/integration", ...QUICK_APPLIES), sharedProcess: "applies" },
   { ...QUICK, files: filesIn("test/integration", ...QUICK_CALLS), sharedProcess: "calls" },
   { ...QUICK, files: filesIn("test/integration", ...QUICK_PROGRAMS), sharedProcess: "programs" },

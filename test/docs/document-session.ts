@@ -54,7 +54,7 @@ export class DocumentSession implements AsyncDisposable {
     });
     // A checkout with the files that documents use. The others are links to ours.
     for (const name of ["bin", "node_modules"]) await mkdir(join(node.directory, name));
-    for (const name of ["bin/blixard", "images", "node_modules/.bin", "package.json", "dist"]) {
+    for (const name of ["bin/blixard", "guest", "images", "node_modules/.bin", "package.json", "dist"]) {
       await symlink(join(repositoryDir, name), join(node.directory, name));
     }
     return new DocumentSession(node, receiver, isIsolated ? 8080 : await freePort(), network);

@@ -51,7 +51,7 @@ export function anchorsOf(markdown: string): ReadonlySet<string> {
 export function namedPaths(markdown: string): readonly string[] {
   return [...withoutSnippets(markdown).matchAll(/`([^`\n]+)`/g)]
     .map((match) => match[1] ?? "")
-    .filter((word) => /^(src|test|docs|scripts|proto|images|bench|telemetry|bin|\.ci)\/[\w./-]*$/.test(word));
+    .filter((word) => /^(src|test|docs|scripts|proto|guest|images|bench|telemetry|bin|\.ci)\/[\w./-]*$/.test(word));
 }
 
 /** The words of each `blixard …` in blocks of shell and in backticks, without quoted text and a command for a guest. */

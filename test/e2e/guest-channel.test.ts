@@ -1,5 +1,5 @@
 /**
- * The channel into a real guest. images/agent/agent.test.ts tests the same program on the host, in more detail; here is
+ * The channel into a real guest. guest/agent/agent.test.ts tests the same program on the host, in more detail; here is
  * what needs a guest's kernel, QEMU or the guardian.
  */
 import assert from "node:assert/strict";

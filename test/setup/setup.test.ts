@@ -150,7 +150,7 @@ describe("installing QEMU", () => {
 function copyCheckout(): string {
   const home = join(workDir, "checkout");
   const filter = (path: string): boolean => path !== join(repositoryDir, "images", "demo", "built");
-  for (const name of ["images/demo", "scripts", "src", "package.json", "package-lock.json", "tsconfig.json"])
+  for (const name of ["guest", "images/demo", "scripts", "src", "package.json", "package-lock.json", "tsconfig.json"])
     cpSync(join(repositoryDir, name), join(home, name), { recursive: true, filter });
   symlinkSync(join(repositoryDir, "node_modules"), join(home, "node_modules"));
   return home;

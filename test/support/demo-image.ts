@@ -3,7 +3,7 @@ import { rmSync } from "node:fs";
 import { mkdtemp, readFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { buildDemoImage, type DemoImage } from "../../images/demo/build.ts";
+import { buildDemoImage, type DemoImage } from "../../guest/kernel/build.ts";
 import { findCacheDir } from "../../scripts/setup/cache-dir.mjs";
 import { createDemoImageStep } from "../../scripts/setup/demo-image-step.mjs";
 import type { TestNode } from "./test-node.ts";

@@ -2,7 +2,7 @@
  * Writes to a path that the user has named, with the result of cp: links are followed, devices and pipes stay, and a file
  * keeps its other names, its owner and its mode. Unlike with cp, a plain file changes only when its content is complete.
  *
- * Connections break more often than disks, and cp would leave half a file. `images/agent/files.c` does the same in a
+ * Connections break more often than disks, and cp would leave half a file. `guest/agent/files.c` does the same in a
  * guest.
  */
 import { randomUUID } from "node:crypto";

@@ -3,7 +3,7 @@
  * because they need not be UTF-8.
  *
  * Docker Desktop hides the owners of Windows and macOS from a container, and Windows has no modes. So an archive from there
- * has a marker, and the guest gives its files to the program (`images/demo/mounts`).
+ * has a marker, and the guest gives its files to the program (`guest/boot/mounts`).
  */
 import type { BigIntStats } from "node:fs";
 import { lstat, open, opendir, readdir, readlink, stat } from "node:fs/promises";

@@ -150,7 +150,7 @@ async function whileProgressing(
 }
 
 /**
- * Runs `images/demo/disks` in the guest. Other guests find disks without a path themselves.
+ * Runs `guest/boot/disks` in the guest. Other guests find disks without a path themselves.
  * @throws BlixardError GUEST_*, DISK_NOT_GROWN
  */
 export async function tellGuest(

@@ -1,6 +1,6 @@
 /**
  * The node never reads a file system that a guest or a user has written, so a short-lived guest does such work. It boots
- * the demo image with some disks and without a network, and runs a script of `images/demo/` as its first process.
+ * the demo image with some disks and without a network, and runs a script of `guest/boot/` as its first process.
  */
 import { join } from "node:path";
 import { runCommand } from "#process/run.ts";

@@ -7,7 +7,7 @@ import { signalNumberOf } from "#model/vm/signals.ts";
 import { quoteForShell, quoteWordsForShell } from "#base/shell-words.ts";
 
 /**
- * The functions that images/demo/enter-container describes.
+ * The functions that guest/boot/enter-container describes.
  * @throws BlixardError IMAGE_INVALID
  */
 export function planProgram(image: OciConfig): string {

@@ -1,5 +1,5 @@
 /**
- * The files of a mount as a tar archive, which `images/demo/files` unpacks. In the image store, it is encrypted with a key
+ * The files of a mount as a tar archive, which `guest/boot/files` unpacks. In the image store, it is encrypted with a key
  * that follows from its content. So the same files give the same archive, and only the settings of their VMs can open it.
  */
 import { type Cipheriv, createCipheriv, hash } from "node:crypto";

@@ -133,7 +133,7 @@ function requireUser(root: Folder, user: string): void {
   }
 }
 
-/** The guest's first process runs the program: see images/demo/container. */
+/** The guest's first process runs the program: see guest/boot/container. */
 function addOwnFiles(root: Folder, program: string): void {
   if (root.children.has(".blixard")) {
     throw new BlixardError("IMAGE_INVALID", "the container image has a file /.blixard", {

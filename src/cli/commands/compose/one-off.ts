@@ -22,7 +22,7 @@ import { startLimit, VM_TIMEOUT_MS } from "../../wait.ts";
 import type { GuestPlace } from "./guest-command.ts";
 import { afterInterrupt, type OpenStack } from "./open-stack.ts";
 
-/** Every program of a container image has it, also if the image has no shell: see images/demo/roots. */
+/** Every program of a container image has it, also if the image has no shell: see guest/boot/roots. */
 const BUSYBOX = "/run/blixard/busybox";
 /** It outlasts an election, and the restart of a server. */
 const LEASE_MS = 120_000;

@@ -1,5 +1,5 @@
 /**
- * The bytes on the agent's port. images/agent/protocol.md describes them, and images/agent/port.c is the other end.
+ * The bytes on the agent's port. guest/agent/protocol.md describes them, and guest/agent/port.c is the other end.
  * Pure.
  *
  *   frame = type:u16 lane:u16 stream:u32 length:u32 payload trailer:u32     (little-endian)

@@ -1,4 +1,4 @@
-/** Runs commands in a guest. images/agent/commands.c is the other end. */
+/** Runs commands in a guest. guest/agent/commands.c is the other end. */
 import { BlixardError } from "#base/errors.ts";
 import { LimitedBuffer } from "#base/limited-buffer.ts";
 import type { GuestCommand, GuestProcess, GuestProcessExit, TerminalSize } from "../../guest-channel.ts";

@@ -1,4 +1,4 @@
-/** Reads and writes files in a guest. images/agent/files.c is the other end. */
+/** Reads and writes files in a guest. guest/agent/files.c is the other end. */
 import { constants } from "node:fs";
 import { BlixardError } from "#base/errors.ts";
 import { nameOfBytes } from "#base/file-names.ts";

@@ -1,4 +1,4 @@
-/** Follows what the guest has to tell its users. images/agent/notices.c is the other end. */
+/** Follows what the guest has to tell its users. guest/agent/notices.c is the other end. */
 import type { Clock } from "#base/clock.ts";
 import { pause } from "#base/waiting.ts";
 import { describeRestart } from "#model/vm/crash-loop.ts";
@@ -12,10 +12,10 @@ import { parseWaitStatus } from "./guest-commands.ts";
 const NOTICE_INTERVAL_MS = 500;
 
 const MEMORY_KILL = /^Out of memory: Killed process \d+ \(([ -~]{1,64}?)\) total-vm/;
-/** `images/demo/supervision` writes these. */
+/** `guest/boot/supervision` writes these. */
 const RESTART = /^blixard: restart ([a-z0-9-]{1,63}) (\d{1,5})$/;
 const EARLY_END = /^blixard: early-end ([a-z0-9-]{1,63})$/;
-/** `images/demo/roots` writes it. */
+/** `guest/boot/roots` writes it. */
 const ROOT_NOT_GROWN = /^blixard: root-not-grown ([ -~]{1,100})$/;
 
 /** Resolves when the session has ended, or at once if the agent is too old to have notices. */

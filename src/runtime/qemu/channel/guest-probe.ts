@@ -1,4 +1,4 @@
-/** Asks a port of a guest from the inside. images/agent/probe.c is the other end. */
+/** Asks a port of a guest from the inside. guest/agent/probe.c is the other end. */
 import type { Clock } from "#base/clock.ts";
 import { LimitedBuffer } from "#base/limited-buffer.ts";
 import { atMost, NOT_NEEDED, succeeds } from "#base/waiting.ts";

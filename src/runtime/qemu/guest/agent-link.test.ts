@@ -1,4 +1,4 @@
-/** The node's end of the channel against agents that are slow or hostile. images/agent has the real one. */
+/** The node's end of the channel against agents that are slow or hostile. guest/agent has the real one. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";

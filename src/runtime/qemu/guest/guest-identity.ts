@@ -9,7 +9,7 @@ import type { QemuPlan } from "../plan/qemu-plan.ts";
 /** This is the longest seed for the guest's random numbers that the agent accepts. */
 const SEED_BYTES = 64;
 
-/** Returns the words that images/agent/renewal.c reads. */
+/** Returns the words that guest/agent/renewal.c reads. */
 export function renewalRequest(plan: QemuPlan, bootId: string, timeMs: number): readonly string[] {
   const { vmId, hostname, network } = plan;
   const ownId = vmId.replaceAll("-", "").toLowerCase();

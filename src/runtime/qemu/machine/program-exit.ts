@@ -6,7 +6,7 @@ import { signalNameOf } from "#model/vm/signals.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import { type GuestReady, parseReady } from "../channel/guest-reports.ts";
 
-/** `images/demo/container` writes it. */
+/** `guest/boot/container` writes it. */
 const exitReport = z.object({
   type: z.literal("exit"),
   code: z.int().check(z.gte(0), z.lte(255)),

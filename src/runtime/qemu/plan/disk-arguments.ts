@@ -58,7 +58,7 @@ export function volumeArguments(plan: QemuPlan, disk: QemuDisk): string[] {
   return ["-blockdev", JSON.stringify(node), "-device", properties.join()];
 }
 
-/** `NAME:SLOT:PATH`, as `images/demo/disks` reads it. */
+/** `NAME:SLOT:PATH`, as `guest/boot/disks` reads it. */
 export function guestDiskWord({ name, path }: VmDisk, slot: number): string {
   return [name, slot, path].join(":");
 }

@@ -1,6 +1,6 @@
 /**
  * The end of the shell script that the agent runs for what differs between guests: `sh hooks NAME ARGUMENT…`.
- * images/agent/README.md lists the hooks. The script before this part defines `state`, the agent's directory, and these
+ * guest/agent/README.md lists the hooks. The script before this part defines `state`, the agent's directory, and these
  * functions. It is plain POSIX sh, so a guest needs neither bash nor Python.
  *
  *   await_boot            returns when the guest has booted, with its marks in `marks`

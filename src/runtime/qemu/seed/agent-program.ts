@@ -1,4 +1,4 @@
-// Generated from images/agent by its build.ts. Do not edit.
+// Generated from guest/agent by its build.ts. Do not edit.
 
 export const agentCompiler = "gcc (Debian 12.2.0-14+deb12u1) 12.2.0 for x86_64-linux-gnu";
 export const agentBuildSum = "3cd02641ac0ed005de3df8ba64f52dc5a964fe8a3ba1f25620ff79f58405219e";

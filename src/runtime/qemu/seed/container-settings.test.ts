@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { parseVmSpec } from "#model/vm/vm-spec.ts";
 import { containerSettings } from "./container-settings.ts";
 
-// As `images/demo/enter-container` combines the functions of the image with the settings of the VM.
+// As `guest/boot/enter-container` combines the functions of the image with the settings of the VM.
 const IMAGE = `
 user=5:6
 enter_image() { echo "$user"; printf '<%s>' A=image "$@"; }

@@ -1,5 +1,5 @@
 /**
- * Settings of a VM for the program of its container image, as a shell script. `images/demo/enter-container` runs it
+ * Settings of a VM for the program of its container image, as a shell script. `guest/boot/enter-container` runs it
  * after the functions that the import has written (`src/image/convert/convert-oci.ts`), and describes them.
  */
 import { quoteForShell, quoteWordsForShell } from "#base/shell-words.ts";
@@ -132,7 +132,7 @@ function define(name: string, commands: readonly string[]): readonly string[] {
   return commands.length === 0 ? [] : [`${name}() { ${commands.join(" && ")}; }`];
 }
 
-/** `images/agent/namespaces.c` reads them. */
+/** `guest/agent/namespaces.c` reads them. */
 function optionLines({ init, readOnly, sysctls, ulimits }: Settings): readonly string[] {
   const options = [
     ...(init === true ? ["init"] : []),

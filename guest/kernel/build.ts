@@ -1,9 +1,9 @@
 // Builds the demo image: a guest that boots in about two seconds, reports that it is ready, and runs commands.
 //
-//   node images/demo/build.ts --out DIR
+//   node guest/kernel/build.ts --out DIR
 //
 // It needs neither root nor a network: kernel, modules and busybox are in the cache that the setup has filled, the agent
-// is built already, and the rest are shell scripts in this folder. Equal inputs result in equal bytes.
+// is built already, and the rest are shell scripts in guest/boot and images/demo. Equal inputs result in equal bytes.
 
 import { hash } from "node:crypto";
 import { existsSync, readFileSync, statSync } from "node:fs";
@@ -60,6 +60,8 @@ const MODULES = [
   "overlay",
 ];
 
+const BOOT_DIR = join(import.meta.dirname, "../boot");
+
 const GUEST_FILES = [
   { source: "init", path: "init" },
   { source: "ask-for-address", path: "bin/ask-for-address" },
@@ -77,7 +79,8 @@ const GUEST_FILES = [
   { source: "ssh-session", path: "bin/ssh-session" },
   { source: "supervision", path: "bin/supervision" },
   { source: "telemetry", path: "bin/telemetry" },
-  { source: "index.cgi", path: "www/cgi-bin/index.cgi" },
+  { source: "../../images/demo/workloads", path: "bin/workloads" },
+  { source: "../../images/demo/index.cgi", path: "www/cgi-bin/index.cgi" },
   { source: "udhcpc-script", path: "bin/udhcpc-script" },
   { source: "power-button", path: "etc/acpi/PWRF/00000080" },
 ];
@@ -166,14 +169,14 @@ function listEntries(cacheDir: string): CpioEntry[] {
     {
       kind: "file",
       path: "run/agent/hooks",
-      content: Buffer.from(readFileSync(join(import.meta.dirname, "hooks"), "utf8") + agentHooksScript),
+      content: Buffer.from(readFileSync(join(BOOT_DIR, "hooks"), "utf8") + agentHooksScript),
       executable: true,
     },
     { kind: "file", path: "bin/blixard-agent", content: Buffer.from(agentProgram, "base64"), executable: true },
     ...GUEST_FILES.map(({ source, path }): CpioEntry => ({
       kind: "file",
       path,
-      content: readFileSync(join(import.meta.dirname, source)),
+      content: readFileSync(join(BOOT_DIR, source)),
       executable: true,
     })),
     ...modules.map(({ name, content }): CpioEntry => ({
@@ -211,7 +214,7 @@ function findBusybox(cacheDir: string): string {
 async function main(): Promise<void> {
   const { values } = parseArgs({ options: { out: { type: "string" }, cache: { type: "string" } } });
   if (values.out === undefined) {
-    process.stderr.write("usage: node images/demo/build.ts --out DIR [--cache DIR]\n");
+    process.stderr.write("usage: node guest/kernel/build.ts --out DIR [--cache DIR]\n");
     process.exitCode = 2;
     return;
   }

@@ -1,6 +1,6 @@
 // Compiles the agent into the constant that images and data for cloud-init contain, so that they need no compiler.
 //
-//   node_modules/.bin/node images/agent/build.ts     needs gcc for x86-64
+//   node_modules/.bin/node guest/agent/build.ts     needs gcc for x86-64
 
 import { createHash } from "node:crypto";
 import { readdirSync, readFileSync } from "node:fs";
@@ -67,7 +67,7 @@ if (import.meta.main) {
   await writeFile(
     TARGET,
     [
-      "// Generated from images/agent by its build.ts. Do not edit.",
+      "// Generated from guest/agent by its build.ts. Do not edit.",
       "",
       `export const agentCompiler = "${await describeCompiler()}";`,
       `export const agentBuildSum = "${sumOfBuild(program)}";`,

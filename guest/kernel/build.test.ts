@@ -13,7 +13,7 @@ test("building twice, at different times and places, gives the same bytes, and t
   const cacheDir = findCacheDir(process.env);
   const first = await buildDemoImage({ cacheDir, outDir: join(dir, "a") });
   // With a newer time, other tests would build the image again.
-  const source = join(import.meta.dirname, "init");
+  const source = join(import.meta.dirname, "../boot/init");
   const { atime, mtime } = statSync(source);
   utimesSync(source, new Date(0), new Date(0));
   t.after(() => utimesSync(source, atime, mtime));

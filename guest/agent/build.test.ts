@@ -10,7 +10,7 @@ import { greetAgent, startNativeAgent } from "#test/support/native-agent.ts";
 import { compileAgent, describeCompiler, sumOfBuild } from "./build.ts";
 
 const shipped = Buffer.from(agentProgram, "base64");
-const REBUILD = "run `node_modules/.bin/node images/agent/build.ts`";
+const REBUILD = "run `node_modules/.bin/node guest/agent/build.ts`";
 const directory = await mkdtempDisposable(join(tmpdir(), "blixard-agent-"));
 after(() => directory.remove());
 
