@@ -31,6 +31,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   base: [],
   model: [],
   trace: ["model"],
+  calls: ["model", "trace"],
   process: ["model"],
   nbd: ["model"],
   config: ["model"],
