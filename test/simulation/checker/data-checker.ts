@@ -15,6 +15,7 @@ import { EMPTY, GARBAGE, type GuestDisk, type HostEvent } from "#runtime/simulat
 import type { SimulatedCluster } from "../world/cluster.ts";
 import type { SimulatedMachine } from "../world/machine.ts";
 import { followDeletionOrders } from "./deletion-orders.ts";
+import { whenVisible } from "./late-guests.ts";
 import {
   describeContents,
   isVolume,
@@ -63,7 +64,7 @@ export function checkData(cluster: SimulatedCluster, ledger: Ledger): DataChecke
   const mayHaveExpired = (disk: LedgerDisk): boolean => hasDayPassed && copiesWanted(cluster, disk) === 0;
   const markDamaged = (disk: LedgerDisk): void => void damaged.set(disk, Math.max(...disk.past));
 
-  function onHostEvent(machine: SimulatedMachine, event: HostEvent): void {
+  function checkEvent(machine: SimulatedMachine, event: HostEvent): void {
     if (event.kind === "misused") return history.violate(`${machine.id}: ${event.message}`, machine.id);
     if (event.kind === "erased") return checkErasure(machine, event.what);
     if (!("disks" in event)) return;
@@ -142,7 +143,7 @@ export function checkData(cluster: SimulatedCluster, ledger: Ledger): DataChecke
     }
   }
 
-  cluster.observers.add({ onHostEvent, onStoreChanged: endProtections });
+  cluster.observers.add({ onHostEvent: whenVisible(cluster, checkEvent), onStoreChanged: endProtections });
   return {
     countCopies: () => void (holders = countHolders(cluster, ledger)),
     acceptDamage() {

@@ -11,6 +11,7 @@ import type { HostEvent } from "#runtime/simulated/simulated-host.ts";
 import type { SimulatedCluster } from "../world/cluster.ts";
 import type { SimulatedMachine } from "../world/machine.ts";
 import { checkGuests } from "./data-checker.ts";
+import { whenVisible } from "./late-guests.ts";
 
 const LOOK_INTERVAL_MS = 1000;
 
@@ -64,5 +65,5 @@ export function checkLeases(cluster: SimulatedCluster): void {
   }
 
   scheduler.after(0, look);
-  cluster.observers.add({ onHostEvent });
+  cluster.observers.add({ onHostEvent: whenVisible(cluster, onHostEvent) });
 }

@@ -178,6 +178,21 @@ describe("a guest with two copies", () => {
     assert.deepEqual([scene.boots, guestOn(first).isNetworkHeld], [3, false]);
   });
 
+  scenario("whose start a killed daemon finishes after the takeover never gets its network", async (scene) => {
+    const { first, second } = await scene.createCopiedVm();
+    await scene.settle(scene.vms.stopVm({ vm: "db" }));
+    await scene.vms.startVm({ vm: "db" });
+    await scene.until("the hypervisor", () => first.host.guests.size > 0, { stepMs: 1 });
+    first.killDaemon();
+    const timeOf = watchEvents(scene);
+    await scene.pass(MINUTE_MS);
+    first.start();
+    await scene.pass();
+    await scene.expectVm("db", { nodeId: second.id, state: "running" });
+    assert.ok(timeOf(second, "synced") < timeOf(first, "disks_opened") && timeOf(first, "disks_opened") < Infinity);
+    assert.deepEqual([first.host.guests.size, timeOf(first, "connected")], [0, Infinity]);
+  });
+
   scenario("is not taken over from a copy that a recovered store calls complete", async (scene) => {
     const { first, second } = await scene.createCopiedVm();
     const recover = await saveStore(scene);
