@@ -25,6 +25,7 @@ import { removeTree } from "#process/foreign-folder.ts";
 import { imageImportIo, imageStorageUsage } from "#gen/telemetry/metrics.ts";
 import { succeeds } from "#base/waiting.ts";
 import { hasChunk, readChunk } from "./chunk-store.ts";
+import { readDiskConfig } from "./disk-config.ts";
 import { createGarbageCollector } from "./garbage-collector.ts";
 import {
   type ImageFolder,
@@ -138,7 +139,9 @@ export function createImageStore(options: ImageStoreOptions): ImageStore {
 
     async materialize(manifest, signal) {
       await makeWhole(manifest, "manifests", signal);
-      return toMaterialized(manifest, (file) => pathIn(folder, "files", file.sha256));
+      const image = toMaterialized(manifest, (file) => pathIn(folder, "files", file.sha256));
+      if (!isContainerImage(manifest) || image.disk === undefined) return image;
+      return { ...image, config: await readDiskConfig(image.disk) };
     },
     prefetch: (manifest, signal) => makeWhole(manifest, "spare", signal),
     async dropPrefetched(isUnwanted) {

@@ -15,6 +15,9 @@ import { formatTarHeader } from "#base/tar-header.ts";
 import { aKernel, openImageStore, flattenDisk } from "#test/support/image-files.ts";
 import { archiveOfLayers, type LayerEntry, tarOf } from "#test/support/layer-image.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
+import { imageConfigOf } from "#model/image/image-config.ts";
+import { parseOciConfig } from "#model/image/oci-image.ts";
+import { CONTAINER_WORKLOAD } from "#model/image/image.ts";
 
 const run = promisify(execFile);
 const never = new AbortController().signal;
@@ -96,8 +99,32 @@ test("an image with empty fields, as Docker and other builders write them, runs 
     { config: { Entrypoint: null, Cmd: ["/bin/app"] }, os: "", architecture: "", created: "0001-01-01T00:00:00Z" },
   ]) {
     const look = await importLayers(archiveOfLayers([layer(app)], { fields }));
-    assert.match(await look("cat /.blixard/program"), /set -- \/bin\/app; enter +"\$@"/);
+    const config = imageConfigOf(parseOciConfig(await look("cat /.blixard/config.json")));
+    assert.deepEqual([config.entrypoint.length, config.command], [0, ["/bin/app"]]);
   }
+});
+
+test("a node knows the configuration of a container image, also of one that a backup brings back", async () => {
+  const Healthcheck = { Test: ["CMD", "/bin/app"], Interval: 2e9, StartPeriod: 9e9 };
+  const config = { Cmd: ["/bin/app"], Env: ["A=grüß"], ExposedPorts: { "80/tcp": {} }, Healthcheck };
+  async function load(commandLine: string, parts: readonly (readonly [string, Buffer])[]) {
+    const files = parts.map(([role, { length }]) => ({ role, sizeBytes: length }));
+    const data = Readable.from(parts.map(([, content]) => content));
+    using imported = await images.import({ name: "app", files, commandLine, operationId: "op" }, data, never);
+    return await images.materialize(imported.manifest, never);
+  }
+  const kernel = ["kernel", aKernel(2048)] as const;
+  const image = await load(CONTAINER_WORKLOAD, [
+    kernel,
+    ["disk", archiveOfLayers([layer(app)], { fields: { config } })],
+  ]);
+  assert.deepEqual(image.config, imageConfigOf({ config }));
+  const restored = await load(image.commandLine, [
+    kernel,
+    ["layers", await readFile(image.disk?.layerPaths?.[0] ?? "")],
+    ["disk", await readFile(image.disk?.path ?? "")],
+  ]);
+  assert.deepEqual([restored.digest, restored.config], [image.digest, image.config]);
 });
 
 test("a hard link to a file of the host does not bring it into the image", async () => {

@@ -8,6 +8,7 @@ import { join } from "node:path";
 import * as z from "zod/mini";
 import { BlixardError } from "#base/errors.ts";
 import { omittable, parseJson } from "#base/json.ts";
+import { imageConfigOf } from "#model/image/image-config.ts";
 import { chooseLayerFiles, groupLayers } from "#model/image/layer-files.ts";
 import { invalidOciImage } from "#model/image/oci-errors.ts";
 import { parseContainerConfig } from "#model/image/oci-image.ts";
@@ -21,7 +22,7 @@ import { COMPRESSION_START_BYTES, recognizeCompression } from "../formats/compre
 import { readContainerArchive } from "../formats/container-archive.ts";
 import type { LayerJob, LayerResult } from "../layers/convert-layers.ts";
 import { MAXIMUM_FILES } from "../layers/read-layer.ts";
-import { planProgram } from "./container-program.ts";
+import { formatProgramScript } from "../formats/program-script.ts";
 import type { ConvertOptions } from "./convert-disk.ts";
 import { decompress } from "./decompress.ts";
 import { runTool } from "./run-tool.ts";
@@ -142,7 +143,10 @@ async function prepareJob(
     stored,
     groups: groups.map((layers, index) => ({ layers, layerFile: `layers-${index}` })),
     diskFile: "disk",
-    program: planProgram(config),
+    ownFiles: {
+      "config.json": JSON.stringify({ config: config.config }),
+      program: formatProgramScript(imageConfigOf(config)),
+    },
     user: config.config?.User ?? "",
     maximumBytes,
   };

@@ -7,7 +7,7 @@ import { tarOf } from "#test/support/layer-image.ts";
 import { assertWrongTypesRefused } from "#test/support/wrong-types.ts";
 import { createByteReader } from "./byte-reader.ts";
 import { readContainerArchive } from "./container-archive.ts";
-import { planProgram } from "../convert/container-program.ts";
+import { imageConfigOf } from "#model/image/image-config.ts";
 
 const sumOf = (content: string): string => hash("sha256", content);
 const pathOf = (content: string): string => `blobs/sha256/${sumOf(content)}`;
@@ -118,6 +118,6 @@ test("no value of any type in the documents of an archive causes an internal err
   );
   const config = { Entrypoint: ["sh"], Cmd: ["-c"], Env: ["A=1"], Volumes: { "/data": {} }, StopSignal: "SIGQUIT" };
   await assertWrongTypesRefused({ os: "linux", architecture: "amd64", config }, "IMAGE_INVALID", (json) => {
-    planProgram(parseContainerConfig(json, 0).config);
+    imageConfigOf(parseContainerConfig(json, 0).config);
   });
 });

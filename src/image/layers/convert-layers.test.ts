@@ -23,7 +23,7 @@ async function convertImage(count: number) {
   });
   const job = {
     ...{ diffIds: layers.map(({ diffId }) => diffId), stored: [], groups: [{ layers, layerFile: "layers" }] },
-    ...{ diskFile: "disk", program: "", user: "", maximumBytes: 2 ** 30 },
+    ...{ diskFile: "disk", ownFiles: {}, user: "", maximumBytes: 2 ** 30 },
   };
   return { converting: convertLayers(folder, job, LIMIT), storedBytes: () => statSync(join(folder, "layers")).size };
 }

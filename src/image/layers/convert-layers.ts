@@ -26,8 +26,8 @@ export interface LayerJob {
   /** Each group becomes one layer file. */
   readonly groups: readonly LayerGroup[];
   readonly diskFile: string;
-  /** The content of `/.blixard/program`. */
-  readonly program: string;
+  /** The contents of the files in `/.blixard`, by their names. `../disk-config.ts` reads them. */
+  readonly ownFiles: Readonly<Record<string, string>>;
   /** The image's `USER`. */
   readonly user: string;
   /** Limit for the files of all new layers, unpacked. */
@@ -74,9 +74,9 @@ export async function convertLayers(folder: string, job: LayerJob, maximumFiles 
   }
   const root = buildTree(job.diffIds.map((diffId) => index.get(diffId) ?? []));
   requireUser(root, job.user);
-  addOwnFiles(root, job.program);
+  addOwnFiles(root, job.ownFiles);
   // The same image always gets the same bytes, so importing it again changes nothing.
-  const uuid = hash("sha256", JSON.stringify([job.diffIds, job.program]), "buffer").subarray(0, 16);
+  const uuid = hash("sha256", JSON.stringify([job.diffIds, job.ownFiles]), "buffer").subarray(0, 16);
   writeDisk(root, [...job.stored, ...written], uuid, createQcow2Writer(join(folder, job.diskFile)));
   return { written, droppedAttributes };
 }
@@ -133,14 +133,15 @@ function requireUser(root: Folder, user: string): void {
   }
 }
 
-/** The guest's first process runs the program: see guest/boot/container. */
-function addOwnFiles(root: Folder, program: string): void {
+function addOwnFiles(root: Folder, files: LayerJob["ownFiles"]): void {
   if (root.children.has(".blixard")) {
     throw new BlixardError("IMAGE_INVALID", "the container image has a file /.blixard", {
       hint: "Remove it: Blixard needs the name.",
     });
   }
-  const text = Buffer.from(program).toString("latin1");
-  applyLayer(root, [{ ...IMPLIED_FOLDER, path: ".blixard/program", type: "file", mode: 0o600, text }]);
+  for (const [name, content] of Object.entries(files)) {
+    const text = Buffer.from(content).toString("latin1");
+    applyLayer(root, [{ ...IMPLIED_FOLDER, path: `.blixard/${name}`, type: "file", mode: 0o600, text }]);
+  }
   if (!root.children.has("lost+found")) applyLayer(root, [{ ...IMPLIED_FOLDER, path: "lost+found", mode: 0o700 }]);
 }

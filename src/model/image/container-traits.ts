@@ -1,49 +1,19 @@
 /**
- * What a container image declares with `VOLUME` and `HEALTHCHECK`. The details are on its disk, where the guest reads
+ * What a container image declares with `VOLUME` and `HEALTHCHECK`. The details are on its disk, where a node reads
  * them. The cluster only has to know that they exist, and finds that on the image's kernel command line, which digests,
  * backups and templates already cover. Pure. Source: the Dockerfile reference.
  */
 import { type ImageManifest, isContainerImage } from "./image.ts";
 import type { OciConfig } from "./oci-image.ts";
+import { healthCheckOf, volumesOfImage } from "./image-config.ts";
 
 const VOLUMES_WORD = "blixard.volumes=yes";
 const NO_VOLUMES_WORD = "blixard.volumes=no";
 const HEALTH_CHECK_WORD = "blixard.health_check=yes";
-/** This is Docker's default. */
-const CHECK_TIMEOUT_SECONDS = 30;
 
 const MAXIMUM_LISTED_LENGTH = 4096;
 
 type Described = Pick<ImageManifest, "commandLine">;
-
-export interface HealthCheck {
-  readonly command: readonly string[];
-  readonly timeoutSeconds: number;
-}
-
-/** Returns undefined if the image has none, or has turned off that of its base with `HEALTHCHECK NONE`. */
-export function healthCheckOf({ config = {} }: OciConfig): HealthCheck | undefined {
-  const { Test: [form, ...words] = [], Timeout: timeoutNs = 0 } = config.Healthcheck ?? {};
-  if (words.length === 0 || (form !== "CMD" && form !== "CMD-SHELL")) return undefined;
-  const shell = config.Shell?.length ? config.Shell : ["/bin/sh", "-c"];
-  return {
-    command: form === "CMD" ? words : [...shell, ...words],
-    timeoutSeconds: timeoutNs > 0 ? Math.ceil(timeoutNs / 1e9) : CHECK_TIMEOUT_SECONDS,
-  };
-}
-
-/** Returns absolute paths without dots and without a slash at their end. */
-export function volumesOfImage({ config = {} }: OciConfig): readonly string[] {
-  const paths = Object.keys(config.Volumes ?? {}).map((path) => {
-    const parts: string[] = [];
-    for (const part of path.split("/")) {
-      if (part === "..") parts.pop();
-      else if (part !== "" && part !== ".") parts.push(part);
-    }
-    return `/${parts.join("/")}`;
-  });
-  return [...new Set(paths)].filter((path) => path !== "/").toSorted();
-}
 
 /** The manifest lists them for Compose files. Undefined: there are none, or more than a record should hold. */
 export function listedVolumesOf(config: OciConfig): readonly string[] | undefined {

@@ -1,7 +1,9 @@
 /** Content-addressed images: manifests are in the store, chunks on the nodes. */
 
+import { BlixardError } from "#base/errors.ts";
 import type { GuestProcessor } from "../cluster/processor.ts";
 import { type ProjectObject, qualifiedName, SHARED, splitQualifiedName } from "../project.ts";
+import type { ImageConfig } from "./image-config.ts";
 import type { ImageSource } from "./image-source.ts";
 import type { LayerContent } from "./layer-files.ts";
 import type { VmAssignment, VmIntent, VmSpec } from "../vm/vm.ts";
@@ -168,12 +170,22 @@ export interface MaterializedImage {
   readonly disk: MaterializedDisk | undefined;
   readonly commandLine: string;
   readonly guestAgent: boolean;
+  /** Only a container image has one, unless its disk is damaged or simulated. */
+  readonly config?: ImageConfig | undefined;
   /** The images of a VM's further programs, by their digests. An empty one stands for this image, as it was imported. */
   readonly programImages?: ReadonlyMap<string, MaterializedImage>;
   /** The paths of archives of mounted files, by their digests. */
   readonly archivePaths?: ReadonlyMap<string, string>;
   /** Templates only. */
   readonly guest?: MaterializedGuest | undefined;
+}
+
+/** @throws BlixardError IMAGE_INVALID */
+export function requireImageConfig({ config, digest }: Pick<MaterializedImage, "config" | "digest">): ImageConfig {
+  if (config !== undefined) return config;
+  throw new BlixardError("IMAGE_INVALID", `the disk of image ${digest} has no configuration of a container`, {
+    hint: "Import the container image again. A template must keep its folder /.blixard.",
+  });
 }
 
 export interface MaterializedGuest extends SavedGuest {

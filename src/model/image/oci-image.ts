@@ -9,6 +9,7 @@ import { invalidOciImage } from "./oci-errors.ts";
 
 const text = omittable(z.string());
 const texts = omittable(z.array(z.string()));
+const number = omittable(z.number());
 
 const platformSchema = z.object({ os: text, architecture: text, variant: text });
 
@@ -39,9 +40,19 @@ const ociConfigSchema = z.looseObject({
       Cmd: texts,
       WorkingDir: text,
       Volumes: omittable(z.record(z.string(), z.unknown())),
+      ExposedPorts: omittable(z.record(z.string(), z.unknown())),
       StopSignal: text,
       Shell: texts,
-      Healthcheck: omittable(z.looseObject({ Test: texts, Timeout: omittable(z.number()) })),
+      Healthcheck: omittable(
+        z.looseObject({
+          Test: texts,
+          Interval: number,
+          Timeout: number,
+          StartPeriod: number,
+          StartInterval: number,
+          Retries: number,
+        }),
+      ),
     }),
   ),
   rootfs: omittable(z.looseObject({ diff_ids: texts })),
@@ -179,12 +190,17 @@ export interface ContainerConfig {
 
 /** @param layerCount of its manifest. @throws BlixardError IMAGE_INVALID */
 export function parseContainerConfig(json: string, layerCount: number): ContainerConfig {
-  const config = parseOciJson(ociConfigSchema, json, "config");
+  const config = parseOciConfig(json);
   requireOciPlatform(config);
   requireFewLayers(layerCount);
   const diffIds = (config.rootfs?.diff_ids ?? []).map(sha256OfDigest);
   if (diffIds.length === layerCount) return { config, diffIds };
   throw invalidOciImage(`it has ${layerCount} layers, but its config lists ${diffIds.length}`);
+}
+
+/** @throws BlixardError IMAGE_INVALID */
+export function parseOciConfig(json: string): OciConfig {
+  return parseOciJson(ociConfigSchema, json, "config");
 }
 
 function requireFewLayers(count: number): void {

@@ -7,7 +7,8 @@
 import type { Image, ImageSource } from "#gen/api/blixard/v1/image_pb.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { toBlixardError } from "#base/errors.ts";
-import { mayDeclareVolumes, volumesOfImage } from "#model/image/container-traits.ts";
+import { mayDeclareVolumes } from "#model/image/container-traits.ts";
+import { volumesOfImage } from "#model/image/image-config.ts";
 import type { CommandContext } from "../../context.ts";
 import type { LoadedFiles } from "../../file/read-file.ts";
 import { isContainerImageName } from "../../registry/image-name.ts";

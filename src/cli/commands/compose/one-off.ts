@@ -96,7 +96,7 @@ async function remove(context: CommandContext, { id, spec }: Vm): Promise<void> 
   await waitForVm(context, startLimit(VM_TIMEOUT_MS), "deleted", vm);
 }
 
-/** src/image/convert/container-program.ts writes that script. Its function calls `enter` with the words of the program. */
+/** src/image/formats/program-script.ts writes that script. Its function calls `enter` with the words of the program. */
 const PRINT_PROGRAM = String.raw`enter() { printf '%s\0' "$@"; }; . /.blixard/program; image_program "$@"`;
 
 /** Returns the image's ENTRYPOINT, followed by the command, or else by its CMD. Only the guest knows those of a stored image. */
