@@ -1,0 +1,44 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { maskHostName, maskName } from "./mask-names.ts";
+import { foldPath, grpcShape, LONGEST_TARGET_BYTES, maskPath } from "./mask-path.ts";
+import { ShapeCache } from "./shape-cache.ts";
+
+test("a span keeps words and numbers of a path, and counting folds the numbers too", () => {
+  const cases = [
+    ["/", "/", "/"],
+    ["/orders/4711/invoice?token=abc", "/orders/4711/invoice", "/orders/{id}/invoice"],
+    ["/api/v2/oauth2/recommendations/", "/api/v2/oauth2/recommendations/", "/api/v2/oauth2/recommendations/"],
+    ["/wp-admin/admin-ajax.php#x", "/wp-admin/admin-ajax.php", "/wp-admin/admin-ajax.php"],
+    ["/rpc/getUserByID", "/rpc/getUserByID", "/rpc/getUserByID"],
+    ["/blog/2027/how-we-moved-house", "/blog/2027/how-we-moved-house", "/blog/{id}/{slug}"],
+    ["/days/2027-01-10", "/days/2027-01-10", "/days/{id}"],
+    ["/static/logo.png", "/static/logo.png", "/static/*.png"],
+    ["/invitations/7b1f6c52-0c0e-4d0b-9a55-3f1d2c4b5a69", "/invitations/(not shown)", "/invitations/{id}"],
+    ["/s/xK9pQ2rT", "/s/(not shown)", "/s/{id}"],
+    ["/users/ann@example.com/cards/4111111111111111", "/users/(not shown)/cards/(not shown)", "/users/{id}/cards/{id}"],
+    ["/shop;jsessionid=abc/cart", "/(not shown)/cart", "/{id}/cart"],
+    ["http://ann:swordfish@example.com/orders", "/orders", "/orders"],
+    ["/a/b/c/d/e/f/g/h/i/j", "/a/b/c/d/e/f/g/h/i/j", "/a/b/c/d/e/f/g/h/*"],
+  ] as const;
+  assert.deepEqual(
+    cases.map(([target]) => [target, maskPath(target), foldPath(maskPath(target) ?? "")]),
+    cases,
+  );
+  assert.equal(maskPath("example.com:443"), undefined);
+});
+
+test("the beginning of a token at the end of a cut path is hidden", () => {
+  const target = `${"/files".repeat(84)}/k7abcdefgh123456`.slice(0, LONGEST_TARGET_BYTES);
+  assert.doesNotMatch(maskPath(target) ?? "k7", /k7/);
+});
+
+test("names of methods, hosts and databases lose what is generated", () => {
+  const shapes = new ShapeCache();
+  assert.equal(grpcShape(shapes, "/shop.v1beta1.Orders/GetOrder").text, "shop.v1beta1.Orders/GetOrder");
+  assert.equal(grpcShape(shapes, "/shop.Orders/a81f03c9d2").text, "_OTHER");
+  assert.equal(maskHostName("API.stripe.com"), "api.stripe.com");
+  assert.equal(maskHostName("a81f03c9d2.s3.eu-west-1.example.com"), "*.s3.eu-west-1.example.com");
+  assert.equal(maskHostName("two words"), undefined);
+  assert.deepEqual(["shop-prod", "tenant_40213_orders", "a b"].map(maskName), ["shop-prod", "tenant_?_orders", "?"]);
+});
