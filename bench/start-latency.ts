@@ -15,7 +15,7 @@ import { VmService, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { demoImage, importDemoImage } from "#test/support/demo-image.ts";
 import { linkTo } from "#test/support/native-agent.ts";
 import { TestNode } from "#test/support/test-node.ts";
-import type { DemoImage } from "../guest/kernel/build.ts";
+import type { DemoImage } from "../images/demo/build.ts";
 import { speedBudget } from "./budget.ts";
 import { connectToNode } from "./connect-to-node.ts";
 import type { BenchmarkRow } from "./report.ts";

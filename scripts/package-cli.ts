@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { rolldown } from "rolldown";
 import { version } from "#cli/version.ts";
-import { DEMO_IMAGE_DIR } from "#config/paths.ts";
+import { DEMO_IMAGE_DIR, DEMO_KERNEL } from "#config/paths.ts";
 import root from "../package.json" with { type: "json" };
 import { buildCliBundle } from "./build.ts";
 import { bundleScripts } from "./bundle-pages.ts";
@@ -47,7 +47,8 @@ export async function buildCli(dir: string): Promise<readonly string[]> {
   });
   // Without the dashes, Node.js would load the file of an option `--env-file` itself.
   await launcher.write({ file: join(dir, manifest.bin.blixard), banner: "#!/usr/bin/env -S node --" });
-  // Container images boot its kernel, and an import sends that along.
+  // `vm create --image demo` imports these files.
+  await cp(join(repositoryDir, DEMO_KERNEL), join(dir, DEMO_KERNEL));
   await cp(join(repositoryDir, DEMO_IMAGE_DIR), join(dir, DEMO_IMAGE_DIR), { recursive: true });
   const ofPages = (await bundleScripts()).values().flatMap(({ moduleIds }) => moduleIds);
   const parts = [...listBundledParts([...sources, ...ofPages]), ...listDemoImageParts()];

@@ -1,30 +1,30 @@
 import assert from "node:assert/strict";
-import { createHash } from "node:crypto";
-import { mkdtempSync, readFileSync, rmSync, statSync, utimesSync } from "node:fs";
+import { hash } from "node:crypto";
+import { mkdtempDisposable, readdir, readFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { buildDemoImage } from "../../images/demo/build.ts";
 import { findCacheDir } from "../../scripts/setup/cache-dir.mjs";
-import { buildDemoImage, type DemoImage } from "./build.ts";
+import { buildRuntime } from "./build.ts";
+import { versionOf } from "./pack-kernel.ts";
 
-test("building twice, at different times and places, gives the same bytes, and the command line for the import", async (t) => {
-  const dir = mkdtempSync(join(tmpdir(), "blixard-image-"));
-  t.after(() => rmSync(dir, { recursive: true, force: true }));
-  const cacheDir = findCacheDir(process.env);
-  const first = await buildDemoImage({ cacheDir, outDir: join(dir, "a") });
-  // With a newer time, other tests would build the image again.
-  const source = join(import.meta.dirname, "../boot/init");
-  const { atime, mtime } = statSync(source);
-  utimesSync(source, new Date(0), new Date(0));
-  t.after(() => utimesSync(source, atime, mtime));
-  const second = await buildDemoImage({ cacheDir, outDir: join(dir, "b", "deep") });
-  assert.deepEqual(digests(second), digests(first));
-  assert.equal(readFileSync(join(dir, "a", "sha256"), "utf8"), `${digests(first).slice(0, 2).join(" ")}\n`);
-  assert.equal(readFileSync(first.commandLinePath, "utf8"), `${first.commandLine}\n`);
+test("two builds of the runtime and the demo image have the same bytes", async () => {
+  await using folder = await mkdtempDisposable(join(tmpdir(), "blixard-image-"));
+  async function build(outDir: string): Promise<readonly string[]> {
+    await buildRuntime({ cacheDir: findCacheDir(process.env), outDir });
+    await buildDemoImage(outDir, outDir);
+    const names = (await readdir(outDir)).toSorted();
+    return Array.fromAsync(names, async (name) => `${name} ${hash("sha256", await readFile(join(outDir, name)))}`);
+  }
+  const first = await build(join(folder.path, "a"));
+  assert.equal(first.length, 7);
+  assert.deepEqual(await build(join(folder.path, "b", "deep")), first);
 });
 
-function digests(image: DemoImage): string[] {
-  return [image.kernelPath, image.initrdPath, image.commandLinePath].map((path) =>
-    createHash("sha256").update(readFileSync(path)).digest("hex"),
-  );
-}
+test("the version of a kernel names Debian's package, if its banner does", () => {
+  const compiler = "(gcc-12 (Debian 12.2.0-14+deb12u1) 12.2.0, GNU ld (GNU Binutils for Debian) 2.40)";
+  const kernel = (end: string) => Buffer.from(`\0Linux version 6.1.0-9-amd64 (a@b) ${compiler} #1 SMP ${end}\n\0`);
+  assert.equal(versionOf("6.1.0-9-amd64", kernel("Debian 6.1.27-1 (2023-05-08)")), "6.1.0-9-amd64 (Debian 6.1.27-1)");
+  assert.equal(versionOf("6.1.0-9-amd64", kernel("Mon May 8 2023")), "6.1.0-9-amd64");
+});

@@ -1,64 +1,24 @@
-// Builds the demo image: a guest that boots in about two seconds, reports that it is ready, and runs commands.
+// Builds what a node gives containers: Debian's kernel with its modules, and the runtime.
 //
 //   node guest/kernel/build.ts --out DIR
 //
 // It needs neither root nor a network: kernel, modules and busybox are in the cache that the setup has filled, the agent
-// is built already, and the rest are shell scripts in guest/boot and images/demo. Equal inputs result in equal bytes.
+// is built already, and the rest are the shell scripts in guest/boot. Equal inputs result in equal bytes.
 
 import { hash } from "node:crypto";
-import { existsSync, readFileSync, statSync } from "node:fs";
-import { constants, copyFile, mkdir, writeFile } from "node:fs/promises";
+import { existsSync, readFileSync } from "node:fs";
+import { mkdir, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { parseArgs, promisify } from "node:util";
 import { gzip } from "node:zlib";
 import { findCacheDir, toolFolders } from "../../scripts/setup/cache-dir.mjs";
 import { findExecutable, splitPath } from "../../scripts/setup/host.mjs";
-import { MINIMUM_MEMORY, WITH_PROGRAMS } from "../../src/model/image/image.ts";
+import { version } from "../../src/cli/version.ts";
+import type { RuntimeDescription } from "../../src/runtime/qemu/host/installed-runtime.ts";
 import { agentHooksScript } from "../../src/runtime/qemu/seed/agent-hooks.ts";
 import { agentProgram } from "../../src/runtime/qemu/seed/agent-program.ts";
 import { type CpioEntry, createCpioArchive } from "./cpio.ts";
-import { collectModules, formatModulesDep } from "./kernel-modules.ts";
-
-/** These functions of the kernel prepare tracefs, for which the guest has no tools. They take an eighth of the boot. */
-const TRACING_SETUP = [
-  "ftrace_check_for_weak_functions",
-  "trace_eval_init",
-  "tracer_init_tracefs",
-  "init_blk_tracer",
-  "init_kprobe_trace",
-  "init_uprobe_trace",
-];
-
-/**
- * The fastest kernel command line: without self-tests of the crypto code, and without the check of a timer that always
- * works in a virtual machine. With `noreplace-smp`, the kernel does not rewrite every lock for a single processor, which
- * takes a sixth of the boot without KVM. `panic=-1` and `reboot=t` end the machine immediately after a panic. On a
- * `microvm`, the host adds `tsc_early_khz`.
- */
-const DEMO_COMMAND_LINE = "console=ttyS0 quiet reboot=t panic=-1 cryptomgr.notests no_timer_check noreplace-smp";
-
-/** The kernel is loaded at 16 MiB, and the initrd must fit above it. The rest is for the SSH server. */
-const OTHER_MEMORY_BYTES = (16 + 8) * 2 ** 20;
-
-/** Loaded by init if the machine has the device. Their dependencies are included. */
-const MODULES = [
-  "button",
-  "evdev",
-  "pvpanic_pci",
-  "qemu_fw_cfg",
-  "virtio_balloon",
-  "virtio_blk",
-  "virtio_console",
-  "virtio_mmio",
-  "virtio_net",
-  "virtio_pci",
-  "virtio_rng",
-  // For volumes; see disks.
-  "sd_mod",
-  "virtio_scsi",
-  // For the roots of further programs; see roots.
-  "overlay",
-];
+import { packKernel } from "./pack-kernel.ts";
 
 const BOOT_DIR = join(import.meta.dirname, "../boot");
 
@@ -79,8 +39,6 @@ const GUEST_FILES = [
   { source: "ssh-session", path: "bin/ssh-session" },
   { source: "supervision", path: "bin/supervision" },
   { source: "telemetry", path: "bin/telemetry" },
-  { source: "../../images/demo/workloads", path: "bin/workloads" },
-  { source: "../../images/demo/index.cgi", path: "www/cgi-bin/index.cgi" },
   { source: "udhcpc-script", path: "bin/udhcpc-script" },
   { source: "power-button", path: "etc/acpi/PWRF/00000080" },
 ];
@@ -103,61 +61,27 @@ exec $folder/ld-linux-x86-64.so.2 --library-path $folder $folder/$program "$@"
 `;
 const ACCOUNTS = ["root", "container"].map((name) => `${name}::0:0::/root:/bin/ssh-session\n`).join("");
 
-export interface DemoImage {
-  kernelPath: string;
-  initrdPath: string;
-  commandLinePath: string;
-  commandLine: string;
+export interface RuntimeOptions {
+  readonly cacheDir: string;
+  readonly outDir: string;
 }
 
-export interface DemoImageOptions {
-  cacheDir: string;
-  outDir: string;
-}
-
-/** Writes `vmlinux`, `initrd.cpio.gz`, their checksums and `cmdline` into `outDir`, which is created if it is missing. */
-export async function buildDemoImage({ cacheDir, outDir }: DemoImageOptions): Promise<DemoImage> {
+/** Writes the files that src/runtime/qemu/host/installed-runtime.ts reads. It creates `outDir` if that is missing. */
+export async function buildRuntime({ cacheDir, outDir }: RuntimeOptions): Promise<void> {
   await mkdir(outDir, { recursive: true });
-  const files = {
-    kernelPath: join(outDir, "vmlinux"),
-    initrdPath: join(outDir, "initrd.cpio.gz"),
-    commandLinePath: join(outDir, "cmdline"),
-  };
-  await copyFile(join(cacheDir, "kernel", "vmlinux"), files.kernelPath, constants.COPYFILE_FICLONE);
+  await packKernel({ folder: cacheDir, xz: [findBusybox(cacheDir), "xz"] }, outDir);
   const compress = promisify<Buffer, Buffer>(gzip);
   const ssh = await compress(createCpioArchive(listSshEntries(join(cacheDir, "guest"))));
   // The kernel unpacks one archive after the other. The SSH server stays compressed until the guest needs it.
   const kept = createCpioArchive([{ kind: "file", path: "ssh.cpio.gz", content: ssh, executable: false }]);
-  await writeFile(files.initrdPath, Buffer.concat([kept, await compress(createCpioArchive(listEntries(cacheDir)))]));
-  // With these, the import of a container image finds out whether it must send the files, without reading them.
-  const sums = [files.kernelPath, files.initrdPath].map((path) => hash("sha256", readFileSync(path)));
-  await writeFile(join(outDir, "sha256"), `${sums.join(" ")}\n`);
-  const neededBytes = OTHER_MEMORY_BYTES + statSync(files.kernelPath).size + statSync(files.initrdPath).size;
-  const commandLine = [
-    DEMO_COMMAND_LINE,
-    WITH_PROGRAMS,
-    ...(mayNeedTracing(cacheDir) ? [] : [`initcall_blacklist=${TRACING_SETUP.join()}`]),
-    `${MINIMUM_MEMORY}=${Math.ceil(neededBytes / 2 ** 24) * 16}M`,
-  ].join(" ");
-  await writeFile(files.commandLinePath, `${commandLine}\n`);
-  return { ...files, commandLine };
-}
-
-/** Kernels with runtime verification, such as Ubuntu's, use tracefs while they boot. So may a kernel of your own. */
-function mayNeedTracing(cacheDir: string): boolean {
-  const config = join(cacheDir, "root", "boot", `config-${readKernelRelease(cacheDir)}`);
-  return !existsSync(config) || /^CONFIG_RV=y$/m.test(readFileSync(config, "utf8"));
-}
-
-function readKernelRelease(cacheDir: string): string {
-  return readFileSync(join(cacheDir, "kernel", "version"), "utf8").trim();
+  const archive = Buffer.concat([kept, await compress(createCpioArchive(listEntries(cacheDir)))]);
+  const description: RuntimeDescription = { release: version, sha256: hash("sha256", archive) };
+  await writeFile(join(outDir, "runtime.cpio.gz"), archive);
+  await writeFile(join(outDir, "runtime.json"), `${JSON.stringify(description, undefined, 2)}\n`);
 }
 
 function listEntries(cacheDir: string): CpioEntry[] {
   const busybox = findBusybox(cacheDir);
-  const release = readKernelRelease(cacheDir);
-  const modules = collectModules(join(cacheDir, "kernel", "modules"), MODULES, busybox);
-  const modulesDir = `lib/modules/${release}`;
   return [
     ...["dev", "proc", "root", "run", "sys", "tmp"].map((path): CpioEntry => ({ kind: "folder", path })),
     { kind: "device", path: "dev/console", major: 5, minor: 1 },
@@ -179,18 +103,6 @@ function listEntries(cacheDir: string): CpioEntry[] {
       content: readFileSync(join(BOOT_DIR, source)),
       executable: true,
     })),
-    ...modules.map(({ name, content }): CpioEntry => ({
-      kind: "file",
-      path: `${modulesDir}/${name}.ko`,
-      content,
-      executable: false,
-    })),
-    {
-      kind: "file",
-      path: `${modulesDir}/modules.dep`,
-      content: Buffer.from(formatModulesDep(modules)),
-      executable: false,
-    },
   ];
 }
 
@@ -218,8 +130,7 @@ async function main(): Promise<void> {
     process.exitCode = 2;
     return;
   }
-  const image = await buildDemoImage({ cacheDir: values.cache ?? findCacheDir(process.env), outDir: values.out });
-  process.stdout.write(`${image.kernelPath}\n${image.initrdPath}\n${image.commandLinePath}\n`);
+  await buildRuntime({ cacheDir: values.cache ?? findCacheDir(process.env), outDir: values.out });
 }
 
 if (import.meta.main) await main();

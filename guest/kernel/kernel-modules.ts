@@ -24,9 +24,13 @@ export interface KernelModule {
 
 /**
  * Reads the named modules and all they need, sorted by name. Those that are built into the kernel are left out.
- * @param busybox decompresses modules of kernels that ship them compressed
+ * @param xz this command decompresses modules of kernels that ship them compressed
  */
-export function collectModules(modulesDir: string, names: readonly string[], busybox: string): KernelModule[] {
+export function collectModules(
+  modulesDir: string,
+  names: readonly string[],
+  xz: readonly [string, ...string[]],
+): KernelModule[] {
   const files = indexModules(modulesDir);
   const collected = new Map<string, KernelModule>();
   const builtIn = listBuiltIn(modulesDir);
@@ -35,7 +39,7 @@ export function collectModules(modulesDir: string, names: readonly string[], bus
     if (collected.has(name)) continue;
     const file = files.get(name);
     if (file === undefined) throw new Error(`the kernel in ${modulesDir} has no module ${name}`);
-    const content = withoutSignature(readModule(file, busybox));
+    const content = withoutSignature(readModule(file, xz));
     const dependencies = parseDependencies(content);
     collected.set(name, { name, content, dependencies });
     pending.push(...dependencies);
@@ -89,11 +93,11 @@ function listBuiltIn(modulesDir: string): string[] {
   return paths.map((path) => normaliseName(basename(path, ".ko")));
 }
 
-function readModule(file: string, busybox: string): Buffer {
+function readModule(file: string, xz: readonly [string, ...string[]]): Buffer {
   const content = readFileSync(file);
   if (file.endsWith(".zst")) return zstdDecompressSync(content);
   if (!file.endsWith(".xz")) return content;
-  const result = spawnSync(busybox, ["xz", "-dc"], { input: content, maxBuffer: 64 * 1024 * 1024 });
+  const result = spawnSync(xz[0], [...xz.slice(1), "-dc"], { input: content, maxBuffer: 64 * 1024 * 1024 });
   if (result.status !== 0) throw new Error(`could not decompress ${file}`);
   return result.stdout;
 }

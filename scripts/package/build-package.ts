@@ -61,7 +61,7 @@ const COPIED: Readonly<Record<string, string>> = {
   "usr/share/lintian/overrides/blixard": "deploy/debian/lintian-overrides",
   [DOCUMENTS]: "docs",
   ...Object.fromEntries([
-    ...["bin", "package.json", "deploy/apparmor", "images/catalog.toml", "images/demo/built", NODE].map(
+    ...["bin", "package.json", "deploy/apparmor", "guest/built", "images/catalog.toml", "images/demo/built", NODE].map(
       (path) => [`${HOME}/${path}`, path] as const,
     ),
     ...["grafana", "otel-collector", "prometheus/rules"].map(

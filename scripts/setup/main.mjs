@@ -6,11 +6,12 @@
 //   node_modules   the locked packages, with the pinned Node.js      (npm ci, no install scripts)
 //   system         QEMU, and what a minimal system lacks             (apt-get install)
 //   tool cache     etcd, busybox, prometheus, python, kernel  (apt-get download, unpacked, not installed)
-//   demo image     built from the tool cache                         (guest/kernel/build.ts)
+//   guest runtime  built from the tool cache                         (guest/kernel/build.ts)
+//   demo image     built from the runtime                            (images/demo/build.ts)
 //   bundle         the program as it is shipped                      (scripts/build.ts)
 //
 // With --prepare, it is npm's script of that name, the only one that runs for an install from git. It then builds what
-// the package contains, and installs nothing on the system.
+// the package contains, and installs nothing on the system. --build-only does the same for a container image.
 //
 // It must not start or enable a service, write to /boot, or open a port.
 // BLIXARD_SETUP=manual only prints the commands, and exits with 2 if something is missing. BLIXARD_CACHE_DIR is the cache.
@@ -23,7 +24,7 @@ import { fileURLToPath } from "node:url";
 import { createNodeModulesStep } from "./node-modules-step.mjs";
 import { createBundleStep } from "./bundle-step.mjs";
 import { findCacheDir } from "./cache-dir.mjs";
-import { createDemoImageStep } from "./demo-image-step.mjs";
+import { createDemoImageStep, createRuntimeStep } from "./guest-steps.mjs";
 import { findDistribution, readOsRelease } from "./host.mjs";
 import { createSystemStep } from "./system-step.mjs";
 import { createReport } from "./report.mjs";
@@ -55,13 +56,14 @@ const isPreparing = process.argv.includes("--prepare");
 /** @type {Step[]} */
 const steps = [
   createNodeModulesStep({ repositoryDir, pinnedNode }),
-  ...(isPreparing ? [] : [createSystemStep({ path })]),
+  ...(isPreparing || process.argv.includes("--build-only") ? [] : [createSystemStep({ path })]),
   createToolCacheStep({
     cacheDir,
     path,
     distribution: findDistribution(readOsRelease(), process.arch),
     pinnedNode,
   }),
+  createRuntimeStep({ repositoryDir, cacheDir, pinnedNode }),
   createDemoImageStep({ repositoryDir, cacheDir, pinnedNode }),
   createBundleStep({ repositoryDir, pinnedNode }),
 ];

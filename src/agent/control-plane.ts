@@ -16,6 +16,7 @@ import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
 import type { ObjectUpdate } from "#kinds/delivered-object.ts";
 import type { VolumeChange } from "#disks/rules/vm-volumes.ts";
 import type { SecretValues } from "#model/secret/vm-secrets.ts";
+import type { UpgradePeer } from "#model/cluster/rolling-upgrade.ts";
 
 export interface Heartbeat extends ConfirmedHeartbeat {
   /** Wall-clock time, only for display. */
@@ -91,7 +92,7 @@ export interface ControlPlane {
 /** Other nodes, which receive guests of this one and copies of their disks. */
 export interface PeerNodes {
   /** Rejects if the node at this address cannot be reached. */
-  ping(address: string, signal: AbortSignal): Promise<void>;
+  ping(address: string, signal: AbortSignal): Promise<UpgradePeer>;
   /** Resolves when the node has a machine for the guest. @throws BlixardError VM_NOT_ON_NODE if it does not expect it yet */
   prepareMigration(vmId: string, migration: VmMigration, state: GuestState, signal: AbortSignal): Promise<void>;
   /** Connections to that machine, to a copy of the VM's disks, or to the file of a volume. */

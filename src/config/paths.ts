@@ -125,5 +125,7 @@ export interface Endpoints {
   readonly tokenFile?: string;
 }
 
-/** The built demo image, as an argument of `packagePath`. */
+/** These built files are arguments of `packagePath`. */
+export const GUEST_RUNTIME_DIR = "guest/built";
+export const DEMO_KERNEL = "guest/built/vmlinux";
 export const DEMO_IMAGE_DIR = "images/demo/built";

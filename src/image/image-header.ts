@@ -6,6 +6,7 @@ import {
   type ImageFile,
   type ImageFileRole,
   type ImageManifest,
+  isContainerImage,
 } from "#model/image/image.ts";
 import { MAXIMUM_LAYER_FILES } from "#model/image/layer-files.ts";
 import { describe, hasControlCharacter, invalid, parseImageName } from "#model/names.ts";
@@ -185,7 +186,7 @@ function parseCommandLine(text: string, files: readonly AnnouncedFile[]): string
       `Use at most ${MAXIMUM_COMMAND_LINE_LENGTH} characters on one line.`,
     );
   }
-  if (text !== "" && !files.some((file) => file.role === "kernel")) {
+  if (text !== "" && !isContainerImage({ commandLine: text }) && !files.some((file) => file.role === "kernel")) {
     throw invalid(field, "only a kernel takes a command line", "Leave it out: the disk's boot loader has its own.");
   }
   return text;

@@ -10,7 +10,13 @@ import type { Shares } from "#base/shares.ts";
 import { imageImportDuration } from "#gen/telemetry/metrics.ts";
 import { imageImport } from "#gen/telemetry/spans.ts";
 import { BlixardError, toBlixardError, withContext } from "#base/errors.ts";
-import { type ImageFile, type ImageManifest, type SavedGuest, titleOfImage } from "#model/image/image.ts";
+import {
+  type ImageFile,
+  type ImageManifest,
+  isContainerImage,
+  type SavedGuest,
+  titleOfImage,
+} from "#model/image/image.ts";
 import { listedVolumesOf, withTraits } from "#model/image/container-traits.ts";
 import type { OciConfig } from "#model/image/oci-image.ts";
 import { inProject } from "#model/project.ts";
@@ -21,6 +27,7 @@ import { type ImageHeader, type ImageHeaderInput, parseImageHeader } from "./ima
 import { receiveFiles } from "./image-receiver.ts";
 import { forgetManifest, keepManifest, namesOfImage } from "./kept-manifests.ts";
 import { digestOfImage } from "./manifest.ts";
+import { asContainerCommandLine } from "#model/image/guest-runtime.ts";
 
 export interface TemplateInput {
   readonly project: string;
@@ -60,15 +67,18 @@ export async function importImage(importer: Importer, input: ImageHeaderInput, d
       },
     );
   return runImport(importer, header, async (hold) => {
-    let { commandLine } = header;
+    let { commandLine, guestAgent } = header;
+    const hasKernel = header.files.some(({ role }) => role === "kernel");
     let volumes: readonly string[] | undefined;
     const onContainerConfig = (config: OciConfig): void => {
-      commandLine = withTraits(commandLine, config);
+      commandLine = withTraits(hasKernel ? commandLine : asContainerCommandLine(commandLine), config);
+      guestAgent ||= !hasKernel;
       volumes = listedVolumesOf(config);
     };
     const reception = { ...importer, hold, roomBytes, signal, onDroppedAttributes, onContainerConfig };
-    const files = await receiveFiles(reception, header.files, data);
-    return describe(importer, { ...header, files, commandLine, ...(volumes && { volumes }) });
+    const startsAlone = (): boolean => !hasKernel && !isContainerImage({ commandLine });
+    const files = await receiveFiles({ ...reception, hasKernel, startsAlone }, header.files, data);
+    return describe(importer, { ...header, files, commandLine, guestAgent, ...(volumes && { volumes }) });
   });
 }
 

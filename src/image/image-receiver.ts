@@ -26,7 +26,10 @@ import type { ConvertOptions, LayerFiles } from "./convert/convert-disk.ts";
 import { openDisk } from "./convert/open-disk.ts";
 import { findLastCluster, type ReadFileAt } from "./formats/qcow2-extent.ts";
 
-interface Reception extends ImageFolder, Pick<ConvertOptions, "onDroppedAttributes" | "onContainerConfig"> {
+interface Reception
+  extends ImageFolder, Pick<ConvertOptions, "onDroppedAttributes" | "onContainerConfig" | "hasKernel"> {
+  /** Says after the conversion whether the disk needs a boot program. Default: it does not. */
+  readonly startsAlone?: () => boolean;
   /** Gets every chunk. */
   readonly hold: Hold;
   /** See `ImageHeaderInput`. */
@@ -44,7 +47,6 @@ export async function receiveFiles(
   using reader = createByteReader(data, signal);
   const received: ImageFile[] = [];
   try {
-    const startsAlone = !announced.some(({ role }) => role === "kernel");
     const withRoom = (): Reception => {
       const added = received.filter((file) => !announced.some(({ stored }) => stored === file));
       return { ...reception, roomBytes: added.reduce((left, { sizeBytes }) => left - sizeBytes, reception.roomBytes) };
@@ -53,7 +55,10 @@ export async function receiveFiles(
       if (file.stored === undefined) {
         const layerFiles = collectLayerFiles(withRoom, received);
         const stored = await receiveFile(withRoom, file, reader, layerFiles);
-        received.push({ ...stored, ...(await inspectStored(reception, file, stored, startsAlone)) });
+        received.push({
+          ...stored,
+          ...(await inspectStored(reception, file, stored, reception.startsAlone?.() ?? false)),
+        });
       } else {
         await reception.hold.add([file.stored.sha256, ...file.stored.chunkSha256]);
         await requireChunks(reception, file.stored, signal);

@@ -47,6 +47,7 @@ import {
   listKeptManifests,
   namesOfImage,
 } from "./kept-manifests.ts";
+import { usesNodeKernel } from "#model/image/guest-runtime.ts";
 
 export interface ImageStore {
   /** Creates the directories and removes incomplete files. Call this first. */
@@ -189,6 +190,7 @@ export function toMaterialized(manifest: ImageManifest, pathOf: (file: ImageFile
     digest: manifest.digest,
     kernelPath: kernel && pathOf(kernel),
     initrdPath: initrd && pathOf(initrd),
+    ...(usesNodeKernel(manifest) && { usesNodeKernel: true }),
     disk: disk && {
       path: pathOf(disk),
       format: disk.diskFormat ?? "raw",

@@ -26,9 +26,7 @@ const MAXIMUM_CONNECTIONS = 4_096;
 
 export function createPeerNodes(peers: PeerConnections): PeerNodes {
   return {
-    async ping(address, signal) {
-      await peers.transferClient(MachineService, address).ping({}, { signal });
-    },
+    ping: async (address, signal) => peers.transferClient(MachineService, address).ping({}, { signal }),
     async prepareMigration(vmId, { toAddress, epoch }, { machine, bootMs }, signal) {
       const request = {
         vmId,

@@ -37,6 +37,7 @@ import type { ConnectChannel, CopyRoute } from "./other-hosts.ts";
 import type { Volumes } from "#disks/protocol/volumes.ts";
 import type { SecretValues } from "#model/secret/vm-secrets.ts";
 import type { DiskLimits } from "#disks/rules/copy-limits.ts";
+import type { GuestRuntime } from "#model/image/runtime-version.ts";
 
 export interface RuntimeCapabilities {
   readonly driver: RuntimeDriver;
@@ -53,6 +54,8 @@ export interface RuntimeCapabilities {
   readonly processor?: Processor | undefined;
   /** Frequency of the time stamp counter that emulated guests see. Absent: unknown, or the node has KVM. */
   readonly tscKhz?: number | undefined;
+  /** Containers that boot now get it. */
+  readonly guestRuntime?: GuestRuntime | undefined;
   /** "q35" or "microvm"; "none" when simulated. */
   readonly machineType: string;
 }

@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, before, describe, test } from "node:test";
-import type { DemoImage } from "../../guest/kernel/build.ts";
+import type { DemoImage } from "../../images/demo/build.ts";
 import { readHostTscKhz } from "#runtime/qemu/host/host-tsc.ts";
 import { parseFigures, parseReady } from "#runtime/qemu/channel/guest-reports.ts";
 import { greetAgent } from "#test/support/native-agent.ts";

@@ -129,7 +129,7 @@ test("the Debian package lists its Node.js, and the exact sources of the demo im
     assert.match(sources.join("\n"), new RegExp(`^${name}=\\d`, "m"));
   // The kernel has its version in the line that it prints when it boots.
   const kernel = sources.find((source) => source.startsWith("linux="))?.slice("linux=".length);
-  assert.ok(readFileSync(join(home, "images/demo/built/vmlinux")).includes(`${kernel}`));
+  assert.ok(readFileSync(join(home, "guest/built/vmlinux")).includes(`${kernel}`));
   const copyright = readFileSync(join(directory, "debian/usr/share/doc/blixard/copyright"), "utf8");
   for (const source of sources) assert.ok(copyright.includes(source), source);
 });

@@ -22,7 +22,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
-import { delimiter, join } from "node:path";
+import { delimiter, join, relative } from "node:path";
 import { after, describe, test } from "node:test";
 import { findCacheDir } from "../../scripts/setup/cache-dir.mjs";
 
@@ -76,7 +76,8 @@ test("the setup survives a kill and a second run, fills the cache, and does not 
   assert.match(readlinkSync(join(cacheDir, "kernel", "vmlinuz")), new RegExp(`vmlinuz-${release}$`));
   assert.ok(existsSync(join(cacheDir, "kernel", "modules", "kernel")));
   assert.deepEqual(readdirSync(cacheDir).toSorted(), ["generations", "guest", "kernel", "root", "setup.lock"]);
-  for (const built of ["images/demo/built/vmlinux", "dist/main.js"]) assert.ok(existsSync(join(home, built)), built);
+  for (const built of ["guest/built/vmlinux", "images/demo/built/cmdline", "dist/main.js"])
+    assert.ok(existsSync(join(home, built)), built);
 
   const again = start();
   assert.equal(await again.exitCode(), 0);
@@ -100,7 +101,15 @@ describe("on a machine without QEMU", () => {
     assert.equal(await setup.exitCode(), 2, "so that nothing runs after it");
     assert.match(setup.output(), /apt-get .*install --no-install-recommends -y qemu-system-x86 qemu-utils/);
     assert.match(setup.output(), /apt-get download .*etcd-server.*linux-image-cloud-amd64/);
-    assert.deepEqual(readdirSync(home).toSorted(), ["dist", "images", "package-lock.json", "path", "scripts", "src"]);
+    assert.deepEqual(readdirSync(home).toSorted(), [
+      "dist",
+      "guest",
+      "images",
+      "package-lock.json",
+      "path",
+      "scripts",
+      "src",
+    ]);
   });
 
   test("without root or sudo, it prints the command for an administrator", async () => {
@@ -149,7 +158,8 @@ describe("installing QEMU", () => {
 /** The setup replaces the demo image of its checkout. It needs a checkout of its own, because other tests boot ours. */
 function copyCheckout(): string {
   const home = join(workDir, "checkout");
-  const filter = (path: string): boolean => path !== join(repositoryDir, "images", "demo", "built");
+  const filter = (path: string): boolean =>
+    !["guest/built", "images/demo/built"].includes(relative(repositoryDir, path));
   for (const name of ["guest", "images/demo", "scripts", "src", "package.json", "package-lock.json", "tsconfig.json"])
     cpSync(join(repositoryDir, name), join(home, name), { recursive: true, filter });
   symlinkSync(join(repositoryDir, "node_modules"), join(home, "node_modules"));
@@ -162,6 +172,8 @@ function createBareMachine(): { home: string; env: Record<string, string> } {
   after(() => rmSync(home, { recursive: true, force: true }));
   cpSync(join(repositoryDir, "scripts", "setup"), join(home, "scripts", "setup"), { recursive: true });
   writeFileSync(join(home, "package-lock.json"), '{ "packages": {} }');
+  mkdirSync(join(home, "guest", "built"), { recursive: true });
+  writeFileSync(join(home, "guest", "built", "runtime.json"), "{}");
   const demoImageDir = join(home, "images", "demo", "built");
   mkdirSync(demoImageDir, { recursive: true });
   writeFileSync(join(demoImageDir, "cmdline"), "quiet");

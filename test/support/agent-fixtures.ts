@@ -248,5 +248,5 @@ export const noPeerNodes: PeerNodes = {
   prepareMigration: () => Promise.reject(new BlixardError("NODE_UNREACHABLE", "there is no other node")),
   appendLog: () => Promise.reject(new BlixardError("NODE_UNREACHABLE", "there is no other node")),
   connect: () => () => Promise.reject(new Error("not asked for here")),
-  ping: async () => {},
+  ping: async () => ({}),
 };

@@ -3,9 +3,11 @@ import { rmSync } from "node:fs";
 import { mkdtemp, readFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { buildDemoImage, type DemoImage } from "../../guest/kernel/build.ts";
+import { DEMO_IMAGE_DIR, DEMO_KERNEL } from "#config/paths.ts";
+import { buildRuntime } from "../../guest/kernel/build.ts";
+import { buildDemoImage, type DemoImage } from "../../images/demo/build.ts";
 import { findCacheDir } from "../../scripts/setup/cache-dir.mjs";
-import { createDemoImageStep } from "../../scripts/setup/demo-image-step.mjs";
+import { createDemoImageStep } from "../../scripts/setup/guest-steps.mjs";
 import type { TestNode } from "./test-node.ts";
 
 const repositoryDir = join(import.meta.dirname, "../..");
@@ -21,18 +23,16 @@ async function findOrBuild(): Promise<DemoImage> {
   const cacheDir = findCacheDir(process.env);
   const setup = createDemoImageStep({ repositoryDir, cacheDir, pinnedNode: process.execPath });
   if (setup.findMissing().length === 0) {
-    const directory = join(repositoryDir, "images", "demo", "built");
-    const commandLinePath = join(directory, "cmdline");
     return {
-      kernelPath: join(directory, "vmlinux"),
-      initrdPath: join(directory, "initrd.cpio.gz"),
-      commandLinePath,
-      commandLine: (await readFile(commandLinePath, "utf8")).trim(),
+      kernelPath: join(repositoryDir, DEMO_KERNEL),
+      initrdPath: join(repositoryDir, DEMO_IMAGE_DIR, "initrd.cpio.gz"),
+      commandLine: (await readFile(join(repositoryDir, DEMO_IMAGE_DIR, "cmdline"), "utf8")).trim(),
     };
   }
   const outDir = await mkdtemp(join(tmpdir(), "blixard-demo-image-"));
   process.once("exit", () => rmSync(outDir, { recursive: true, force: true }));
-  return buildDemoImage({ cacheDir, outDir });
+  await buildRuntime({ cacheDir, outDir });
+  return buildDemoImage(outDir, outDir);
 }
 
 export async function importDemoImage(node: TestNode, name = "demo", more: readonly string[] = []): Promise<void> {

@@ -14,7 +14,7 @@ import { findCacheDir } from "#config/paths.ts";
 import type { GuestInterfaces } from "#network/guest-interface.ts";
 import { endProcess } from "#process/kill-ladder.ts";
 import { readVmLog } from "#agent/log/read-log.ts";
-import { DEMO_IMAGE_DIR, packagePath } from "#config/paths.ts";
+import { GUEST_RUNTIME_DIR, packagePath } from "#config/paths.ts";
 import { createQemuRuntime, type QemuRuntime } from "#runtime/qemu/qemu-runtime.ts";
 import type { LaunchRequest, Machine, MachineEvent, Runtime, RuntimeCapabilities } from "#runtime/runtime.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
@@ -65,7 +65,7 @@ export async function createQemuScene(existing?: string): Promise<QemuScene> {
       const egressGuard = createEgressGuard({ tools: testTools, isRoot, runDir, clock, ...telemetry });
       guards.push(egressGuard);
       const runtime = createQemuRuntime({
-        demoImageDir: packagePath(DEMO_IMAGE_DIR),
+        guestRuntimeDir: packagePath(GUEST_RUNTIME_DIR),
         dataDir: join(root, "data"),
         runDir,
         guardianProgram: { entryPath: guardianEntryPath },

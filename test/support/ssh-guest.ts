@@ -72,7 +72,7 @@ async function listEntries(folder: string): Promise<CpioEntry[]> {
     executable: false,
   });
   const server = await findPrograms(cacheDir);
-  const modules = collectModules(join(cacheDir, "kernel", "modules"), ["isofs"], "busybox");
+  const modules = collectModules(join(cacheDir, "kernel", "modules"), ["isofs"], ["busybox", "xz"]);
   return [
     { kind: "file", path: "bin/blixard-agent", content: Buffer.from(FIRST_BOOT), executable: true },
     text("etc/passwd", `${ACCOUNTS.join("\n")}\n`),

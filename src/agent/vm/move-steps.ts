@@ -28,6 +28,7 @@ import type { VmEnvironment } from "./vm-environment.ts";
 import { errorType } from "./vm-telemetry.ts";
 import { doneReportOf, volumeDisksOf } from "#disks/rules/vm-volumes.ts";
 import { withMachineVolumes } from "#disks/node/volume-observation.ts";
+import { whyRuntimeCannotMove } from "#model/image/guest-runtime.ts";
 
 /** Sends the guest to another node. It continues here if that fails. */
 export async function migrate(context: StepContext, order: StepOrder, signal: AbortSignal): Promise<void> {
@@ -167,7 +168,10 @@ async function sendGuest(
     const haltTimeMs = await telemetry.tracing.span(vmMigrate, { attributes, parent, links: trace.links }, async () => {
       const { state } = machine.migration;
       if (!mayMove) throw new BlixardError("VM_STATE_CONFLICT", "the guest does not run");
-      await requireReachable(environment, migration, signal);
+      const receiver = await requireReachable(environment, migration, signal);
+      // A server of 0.2.0 may have planned the move.
+      const obstacle = whyRuntimeCannotMove(state.machine, receiver);
+      if (obstacle !== undefined) throw new BlixardError("VERSION_UNSUPPORTED", `${migration.toNodeId} ${obstacle}`);
       // The other node would connect the guest to its network at once.
       await vm.copies.awaitOldGuest(signal);
       // A change would miss the move's own copy, or let a guest run again that has been sent. Later changes are refused.

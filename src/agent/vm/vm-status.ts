@@ -58,6 +58,7 @@ export function statusOf(node: ReportingNode, { vmId, goal, observed, orphan, ch
       machineType: hardware.machineType,
       hypervisorVersion: hardware.hypervisorVersion,
       cpu: hardware.cpu,
+      ...(hardware.runtime && { runtime: hardware.runtime }),
       ...(hardware.addressBits !== undefined && { addressBits: hardware.addressBits }),
     },
     warnings: machine?.isFrozen === true ? [FROZEN_WARNING, ...(machine.warnings ?? [])] : machine?.warnings,

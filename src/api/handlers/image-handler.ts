@@ -72,7 +72,7 @@ export function createImageHandler(ports: ServerPorts): ServiceImpl<typeof Image
         appliedFrom: parseOrigin(header.appliedFrom, "header.appliedFrom"),
       };
       const imported = await images.import({ ...announced, roomBytes }, piecesOf(input), signal);
-      const written = await registerImage(imported, clock, () =>
+      const written = await registerImage(imported, ports, () =>
         isEarly && isArchive
           ? manifests.createEarly(imported.manifest)
           : manifests.create(

@@ -16,6 +16,7 @@ import { callingNode, isCalledByServer } from "../call/call.ts";
 import type { MachinePorts } from "../ports.ts";
 import { attachConsole } from "./attach-console.ts";
 import { findNodeTraces, readNodeTrace } from "./trace/node-traces.ts";
+import { FEATURE_LEVEL } from "#model/cluster/rolling-upgrade.ts";
 
 const fileToMessage = mapModel<GuestSave["files"][number]>().oneWayTo(SavedFileSchema, { role: imageFileRoleCodec });
 const headerToMessage = mapModel<GuestSave & GuestSave["guest"]>().oneWayTo(SaveGuestHeaderSchema, {
@@ -65,7 +66,7 @@ export function createMachineHandler(ports: MachinePorts): ServiceImpl<typeof Ma
       return {};
     },
     diagnose: (_request, { signal }) => ports.diagnose(signal),
-    ping: () => ({ nodeId: ports.nodeId, unixTimeMs: ports.clock.now() }),
+    ping: () => ({ nodeId: ports.nodeId, unixTimeMs: ports.clock.now(), featureLevel: FEATURE_LEVEL }),
     examineNode: (request) => ports.examine({ ...request, durationMs: probeTiming.confirmationMs }),
     async readChunk({ sha256 }, { values }) {
       const caller = callingNode(values);

@@ -1,13 +1,14 @@
 /** Registers and lists images and templates. */
-import type { Clock } from "#base/clock.ts";
 import { BlixardError, errorCodes } from "#base/errors.ts";
 import type { ImportedImage } from "#image/image-importer.ts";
 import { type Principal, type ProjectSelection, selectProjects } from "#model/access/principal.ts";
-import type { ImageManifest } from "#model/image/image.ts";
+import { type ImageManifest, titleOfImage } from "#model/image/image.ts";
 import { qualifiedName, SHARED } from "#model/project.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { outlastStoreTrouble } from "#store/kv/store-trouble.ts";
 import { imageUsersOf } from "#store/cache/find.ts";
+import { needsNodeKernel, requireNodeKernels } from "#model/image/guest-runtime.ts";
+import type { ServerPorts } from "../ports.ts";
 
 /** Maximum time until a write with an unknown outcome is visible in the store. */
 const UNKNOWN_OUTCOME_MS = 60_000;
@@ -21,9 +22,15 @@ const MAXIMUM_USERS = 100;
  * @param write continues when the caller leaves: nobody would know whether a cancelled write has happened, and the
  * content of an image could be removed
  */
-export async function registerImage<T>(imported: ImportedImage, clock: Clock, write: () => Promise<T>): Promise<T> {
+export async function registerImage<T>(
+  imported: ImportedImage,
+  { clock, cache }: Pick<ServerPorts, "clock" | "cache">,
+  write: () => Promise<T>,
+): Promise<T> {
   let releaseAfterMs = 0;
   try {
+    const { manifest } = imported;
+    if (needsNodeKernel(manifest)) requireNodeKernels(cache.snapshot().nodes(), titleOfImage(manifest.name));
     return await outlastStoreTrouble({ clock, limitMs: STORE_PATIENCE_MS }, write);
   } catch (error) {
     if (mayHaveHappened(error)) releaseAfterMs = UNKNOWN_OUTCOME_MS;

@@ -13,6 +13,7 @@ import { reusableFilesOf } from "#store/cache/find-images.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { diskFirmwareCodec, imageFileRoleCodec } from "#wire/enum-codec.ts";
 import type { ServerPorts } from "../ports.ts";
+import { findNodeWithoutKernel } from "#model/image/guest-runtime.ts";
 
 /** A kernel and an initrd. */
 const MAXIMUM_WHOLE_FILES = 2;
@@ -51,7 +52,7 @@ export async function listReusableFiles(
   } of findUsedArchives(view, project, archiveDigests)) {
     if (file !== undefined && (await images.canReuse(file, false, signal))) keptDigests.push(digest);
   }
-  return { files, archiveDigests: keptDigests };
+  return { files, archiveDigests: keptDigests, nodesSupplyKernels: findNodeWithoutKernel(view.nodes()) === undefined };
 }
 
 /** An unused one could be collected before the caller names it. */

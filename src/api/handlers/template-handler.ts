@@ -66,7 +66,7 @@ export function createTemplateHandler(ports: ServerPorts): ServiceImpl<typeof Te
       const guest = { ...saved.guest, spec, fromImage: request.fromImage };
       const header = { project, name, operationId, base, guest, files: saved.files };
       const imported = await images.importTemplate(header, saved.data, signal);
-      const { answer, revision } = await registerImage(imported, clock, () =>
+      const { answer, revision } = await registerImage(imported, ports, () =>
         manifests.createTemplate({ ...imported.manifest, appliedFrom }, { project, name, vm }),
       );
       await readBack(cache, clock, revision, signal);

@@ -48,6 +48,8 @@ import { nameOf } from "#kinds/kind.ts";
 import { userOf, volumeKind } from "#kinds/declared/volume.ts";
 import type { VolumeRepository } from "#store/repositories/volume-repository.ts";
 import { secretsForNode } from "../secret/secrets-for-node.ts";
+import { requireKernelOfNode } from "#model/image/guest-runtime.ts";
+import { allImageVersions } from "#model/image/image-versions.ts";
 
 export interface NodeGatewayOptions {
   readonly nodeId: string;
@@ -167,6 +169,7 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
     async register(registration, absenceMs = 0) {
       const view = cache.snapshot();
       checkRelease({ id: nodeId, version: registration.version }, liveNodes(view));
+      requireKernelOfNode({ ...registration, id: nodeId }, () => allImageVersions(view));
       const leaseTtlMs = isIndispensable(view, nodeId) ? PLANNED_ABSENCE_MS : LEASE_TTL_MS;
       const lease = await nodes.register({
         registration: { ...registration, id: nodeId },

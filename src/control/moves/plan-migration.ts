@@ -16,6 +16,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { createPlacementPlanner } from "../scheduler/plan-placements.ts";
 import { requireSettledVolumes } from "../vm/operation-legality.ts";
+import { whyRuntimeCannotMove } from "#model/image/guest-runtime.ts";
 
 export interface MigrationRequest {
   /** Undefined: the node of its copy, or the one on which the VM fits best. */
@@ -154,7 +155,8 @@ function chooseNode(view: StoreView, vm: Vm, from: Node, request: MigrationReque
     .filter(({ id }) => id !== from.id && (toNodeId === undefined ? id !== exceptNodeId : id === toNodeId));
   const findDifference = compareWithGuest(from, vm);
   const differences = others.flatMap((node) => {
-    const difference = findDifference(node) ?? whyCopyWouldEnd(vm, from, node);
+    const difference =
+      findDifference(node) ?? whyRuntimeCannotMove(vm.status.machine, node) ?? whyCopyWouldEnd(vm, from, node);
     return difference === undefined ? [] : { nodeId: node.id, message: difference };
   });
   const fitting = new Set(others.map(({ id }) => id)).difference(new Set(differences.map(({ nodeId }) => nodeId)));

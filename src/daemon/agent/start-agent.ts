@@ -159,6 +159,7 @@ function registrationOf(
     hypervisorVersion: capabilities.hypervisorVersion,
     processor: capabilities.processor,
     tscKhz: capabilities.tscKhz,
+    guestRuntime: capabilities.guestRuntime,
     server: link.server !== undefined,
     featureLevel: FEATURE_LEVEL,
     labels: config.node.labels,

@@ -1,5 +1,5 @@
 /** Starts the configured runtime: connects to the guardian or starts it, and tests the host. */
-import { DEMO_IMAGE_DIR, packagePath } from "#config/paths.ts";
+import { GUEST_RUNTIME_DIR, packagePath } from "#config/paths.ts";
 import { copyPortsOf } from "#config/schema.ts";
 import { join, resolve } from "node:path";
 import { createEgressGuard, type EgressGuard } from "#network/egress/egress-guard.ts";
@@ -79,7 +79,7 @@ function createRuntime(
     dataDir: config.node.dataDir,
     runDir: runDirectory,
     guardianProgram: guardian === "service" ? undefined : { entryPath: guardianEntry() },
-    demoImageDir: packagePath(DEMO_IMAGE_DIR),
+    guestRuntimeDir: packagePath(GUEST_RUNTIME_DIR),
     qemuBinary,
     accelerator,
     machine,

@@ -63,7 +63,7 @@ export function createRestoredImages(
     const names = content.files.map(({ partName }) => partName);
     await using download = await downloadParts(archive, { access, id: backup.id, names }, call);
     const imported = await images.import({ ...header, roomBytes }, download.data, call.signal);
-    const { revision } = await registerImage(imported, clock, () => manifests.create(imported.manifest));
+    const { revision } = await registerImage(imported, ports, () => manifests.create(imported.manifest));
     await readBack(cache, clock, revision, call.signal);
   }
 

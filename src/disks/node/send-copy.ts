@@ -11,6 +11,7 @@ import type { CopiedMachine } from "./disk-scrubber.ts";
 import type { LeaseKeeper } from "./lease-keeper.ts";
 import type { VmEnvironment } from "#agent/vm/vm-environment.ts";
 import { ownTrace } from "#agent/vm/vm-operation.ts";
+import type { UpgradePeer } from "#model/cluster/rolling-upgrade.ts";
 
 interface Filled {
   readonly sentBytes: number;
@@ -66,8 +67,8 @@ export async function requireReachable(
   { peerNodes, clock }: Peers,
   { toNodeId, toAddress }: OtherNode,
   signal: AbortSignal,
-): Promise<void> {
-  await withDeadline(clock, PING_TIMEOUT_MS, signal, (over) => peerNodes.ping(toAddress, over)).catch(
+): Promise<UpgradePeer> {
+  return withDeadline(clock, PING_TIMEOUT_MS, signal, (over) => peerNodes.ping(toAddress, over)).catch(
     (error: unknown) => {
       signal.throwIfAborted();
       throw withContext(error, `${toNodeId} cannot be reached`);

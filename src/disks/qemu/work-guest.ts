@@ -1,8 +1,7 @@
 /**
  * The node never reads a file system that a guest or a user has written, so a short-lived guest does such work. It boots
- * the demo image with some disks and without a network, and runs a script of `guest/boot/` as its first process.
+ * the node's runtime with some disks and without a network, and runs a script of `guest/boot/` as its first process.
  */
-import { join } from "node:path";
 import { runCommand } from "#process/run.ts";
 import { hostFailureOf, messageOf } from "#process/tool-failure.ts";
 import type { OfferingHost } from "#runtime/qemu/machine/launch-host.ts";
@@ -24,7 +23,6 @@ export interface GuestWork {
 
 /** The work grows with the data, and a request to the VM ends it. */
 const TIMEOUT_MS = 6 * 3_600_000;
-const KERNEL_OPTIONS = "console=ttyS0 quiet reboot=t panic=-1 cryptomgr.notests no_timer_check noreplace-smp";
 const REPORT = /^blixard-work: (done|failed|note):? ?(.*?)\r?$/gm;
 const MAXIMUM_REPORT_LENGTH = 300;
 
@@ -35,8 +33,7 @@ export async function runWorkGuest(
   signal: AbortSignal,
 ): Promise<readonly string[]> {
   const { accelerator } = host.capabilities;
-  const kernel = join(host.demoImageDir, "vmlinux");
-  const initrd = join(host.demoImageDir, "initrd.cpio.gz");
+  const { kernelPath: kernel, initrdPath: initrd, kernelOptions } = await host.installed.provide();
   const qemu = host.confinement.confine(work.vmId, host.qemuPath, {
     reads: [kernel, initrd, ...work.reads],
     writes: work.writes,
@@ -47,7 +44,7 @@ export async function runWorkGuest(
     ...["-m", `${work.memoryBytes / 2 ** 20}M`, "-nodefaults", "-no-user-config", "-display", "none"],
     ...["-no-reboot", "-chardev", "stdio,id=serial,signal=off", "-serial", "chardev:serial"],
     ...["-kernel", kernel, "-initrd", initrd],
-    ...["-append", [KERNEL_OPTIONS, `rdinit=/bin/${work.script}`, ...(work.variables ?? [])].join(" ")],
+    ...["-append", [kernelOptions, `rdinit=/bin/${work.script}`, ...(work.variables ?? [])].join(" ")],
     ...work.disks.flatMap((node, index) => [
       ...["-blockdev", JSON.stringify({ ...node, "node-name": `disk${index}` })],
       ...["-device", `virtio-blk-pci,drive=disk${index},werror=report`],

@@ -53,6 +53,8 @@ export function recognizeForeignDisk(start: Buffer): ForeignFormat["format"] | u
 export interface ConvertOptions extends ToolOptions, TemporaryFiles {
   /** It gets the number of extended attributes in a container image that the converter may not set. */
   readonly onDroppedAttributes?: ((count: number) => void) | undefined;
+  /** The import has a kernel, and so perhaps the runtime of an earlier release. */
+  readonly hasKernel?: boolean | undefined;
   /** It gets the settings of a container image. */
   readonly onContainerConfig?: ((config: OciConfig) => void) | undefined;
   /** Maximum size of the source, and of what each step makes of it. */

@@ -5,6 +5,7 @@ import type { DriveFault } from "./drive-fault.ts";
 import type { NodeVerdict } from "./node-verdict.ts";
 import type { Processor } from "./processor.ts";
 import type { OwnPorts } from "./own-ports.ts";
+import type { GuestRuntime } from "../image/runtime-version.ts";
 
 export interface NodeResources {
   readonly vcpus: number;
@@ -68,6 +69,8 @@ export interface NodeRegistration {
   readonly processor?: Processor | undefined;
   /** Frequency of the time stamp counter that emulated guests see. Absent: unknown, or the node has KVM. */
   readonly tscKhz?: number | undefined;
+  /** Containers that boot here get it. Absent: the node has none, or is of release 0.2. */
+  readonly guestRuntime?: GuestRuntime | undefined;
   readonly startTimeMs: number;
   readonly server: boolean;
   /** `host:port` of its API for other nodes. */

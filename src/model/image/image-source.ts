@@ -1,8 +1,8 @@
 /**
  * Records where an image came from, so that an export can name it. Pure.
  *
- * A file pins the digest of an image's source, not of the image. A container image is converted by the node's tools and
- * gets the kernel of the release, so its digest would differ on a new cluster.
+ * A file pins the digest of an image's source, not of the image. A container image is converted by the node's tools,
+ * so its digest could differ on a new cluster.
  */
 import { parseOrigin } from "../applied.ts";
 import { describe, invalid } from "../names.ts";

@@ -9,6 +9,7 @@ import type { LayerContent } from "./layer-files.ts";
 import type { VmAssignment, VmIntent, VmSpec } from "../vm/vm.ts";
 import { heldSettings } from "../vm/vm-intent.ts";
 import type { VmProgram } from "../vm/vm-programs.ts";
+import type { GuestRuntime } from "./runtime-version.ts";
 
 /**
  * `layers`: the backing files of a container image's disk, the farthest first. `memory` and `devices`: of a saved guest.
@@ -84,6 +85,8 @@ export interface SavedMachine extends GuestProcessor {
   /** The guest was given baggage. Its firmware must then have the same entries. */
   readonly hasBaggage: boolean;
   readonly devices: GuestDevices;
+  /** Absent: the guest has booted the kernel of its image, as every guest of 0.2.0 has. */
+  readonly runtime?: GuestRuntime | undefined;
   /** Names the disk at each SCSI target. A store that was recovered may know other ones. */
   readonly diskSlots?: readonly string[];
 }
@@ -140,7 +143,7 @@ export interface MaterializedDisk extends DiskBase {
   readonly firmware: DiskFirmware;
 }
 
-/** Container images boot with this kernel argument. The demo image's first process then starts their program. */
+/** Container images boot with this kernel argument. The runtime then starts their programs. */
 export const CONTAINER_WORKLOAD = "blixard.workload=container";
 
 export function isContainerImage({ commandLine }: Pick<ImageManifest, "commandLine">): boolean {
@@ -167,6 +170,9 @@ export interface MaterializedImage {
   readonly digest: string;
   readonly kernelPath: string | undefined;
   readonly initrdPath: string | undefined;
+  /** A boot replaces these two paths with the node's files, and sets `runtime`. */
+  readonly usesNodeKernel?: boolean;
+  readonly runtime?: GuestRuntime;
   readonly disk: MaterializedDisk | undefined;
   readonly commandLine: string;
   readonly guestAgent: boolean;
@@ -178,6 +184,11 @@ export interface MaterializedImage {
   readonly archivePaths?: ReadonlyMap<string, string>;
   /** Templates only. */
   readonly guest?: MaterializedGuest | undefined;
+}
+
+/** Otherwise, the machine's firmware boots the image's disk. */
+export function bootsKernel({ kernelPath, usesNodeKernel = false }: MaterializedImage): boolean {
+  return kernelPath !== undefined || usesNodeKernel;
 }
 
 /** @throws BlixardError IMAGE_INVALID */

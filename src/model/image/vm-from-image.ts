@@ -79,7 +79,8 @@ export function parseNewVmSpec(
 /** Applies the rules between the settings and the image. @throws BlixardError INVALID_ARGUMENT */
 export function fitToImage(values: VmSpecValues, image: ImageManifest | undefined): VmSettings {
   const imageDiskBytes = image === undefined ? 0 : rootDiskBytesOf(values, image);
-  const imageHasKernel = image === undefined || image.files.some(({ role }) => role === "kernel");
+  const imageHasKernel =
+    image === undefined || isContainerImage(image) || image.files.some(({ role }) => role === "kernel");
   // A missing image must be reported as that, not as a VM without a disk to copy.
   const needsRoot = values.diskCopies > 1 && values.disks.length === 0;
   const spec = completeVmSpec(values, {

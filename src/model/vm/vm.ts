@@ -13,6 +13,7 @@ import type { VmSpecValues } from "./vm-fields.ts";
 import type { PublishedPort } from "./vm-network.ts";
 import type { CopyLimits, VmDiskCopy, VmMigration, VmPlacement } from "./vm-placement.ts";
 import type { SecretVersions } from "../secret/vm-secrets.ts";
+import type { GuestRuntime } from "../image/runtime-version.ts";
 
 export const vmStates = [
   "pending",
@@ -390,6 +391,8 @@ export interface GuestMachine {
   readonly cpu: string;
   /** See `address-width.ts`. */
   readonly addressBits?: number | undefined;
+  /** Absent: it has booted the kernel of its image. */
+  readonly runtime?: GuestRuntime | undefined;
 }
 
 /** The result of a service's health check. */

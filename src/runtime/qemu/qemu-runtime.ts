@@ -68,8 +68,11 @@ import { createReceiverPorts } from "#disks/qemu/receiver-files.ts";
 import { createSenderFiles } from "#disks/qemu/sender-files.ts";
 import { readCopyAtRest } from "#disks/protocol/sender-state.ts";
 import { withSharedDisks } from "#disks/qemu/shared-disks.ts";
+import { openInstalledRuntime } from "./host/installed-runtime.ts";
 
-export interface QemuRuntimeOptions extends Omit<HostOptions, "vmsDir" | "runDir">, Pick<LaunchHost, "demoImageDir"> {
+export interface QemuRuntimeOptions extends Omit<HostOptions, "vmsDir" | "runDir"> {
+  /** The folder of the installation with the kernel and the runtime for containers. */
+  readonly guestRuntimeDir: string;
   /** Contains `vms/`, `vm-logs/` and `guardian/`. The caller must have locked it. */
   readonly dataDir: string;
   /**
@@ -219,7 +222,7 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
       machines.letGo();
       copies.stop();
       await Promise.all([bridges.stop(), started.lostOutput.stop(), offers.stop(), host.sealedMemory.stop()]);
-      await link.stop();
+      await Promise.all([host.installed.stop(), link.stop()]);
     },
   };
 }
@@ -263,7 +266,7 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
     telemetry,
     egressGuard,
     ownPorts: options.ownPorts,
-    demoImageDir: options.demoImageDir,
+    installed: await openInstalledRuntime(options.guestRuntimeDir, dataDir),
     privateNetworks,
     renewals,
     sealedMemory: createSealedMemory({ tools, clock, tasks: telemetry.tasks }),

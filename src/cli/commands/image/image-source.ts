@@ -24,7 +24,6 @@ import { usageError } from "../../usage-error.ts";
 interface FoundFile {
   readonly sizeBytes: number;
   read(): AsyncIterable<Uint8Array>;
-  /** It needs a kernel of Blixard's. */
   readonly isContainerImage: boolean;
   /** The image that the node takes from an archive with several. */
   readonly containerImage?: string;

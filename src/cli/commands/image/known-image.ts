@@ -1,9 +1,8 @@
 /** Images that can be imported by name: the demo image, which is part of Blixard, and those in the site's catalog. */
 import { existsSync, readFileSync } from "node:fs";
-import { DEMO_IMAGE_DIR, packagePath } from "#config/paths.ts";
+import { DEMO_IMAGE_DIR, DEMO_KERNEL, packagePath } from "#config/paths.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import { CONTAINER_WORKLOAD } from "#model/image/image.ts";
 import type { CommandContext } from "../../context.ts";
 import type { ImageToSend } from "./image-source.ts";
 
@@ -22,14 +21,6 @@ export async function findKnownImage({ node }: CommandContext, name: string): Pr
   };
 }
 
-/** A container image has no kernel: it gets the demo image's, whose first process starts the image's program. */
-export function withContainerKernel(image: ImageToSend): ImageToSend {
-  if (image.kernel !== undefined) return image;
-  const demo = findDemoImage();
-  const commandLine = [demo.cmdline, CONTAINER_WORKLOAD, image.cmdline].filter(Boolean).join(" ");
-  return { ...image, kernel: demo.kernel, initrd: demo.initrd, cmdline: commandLine, guestAgent: true };
-}
-
 /** @throws BlixardError TOOL_MISSING in a checkout without setup */
 export function findDemoImage(): ImageToSend {
   const folder = packagePath(DEMO_IMAGE_DIR);
@@ -40,16 +31,10 @@ export function findDemoImage(): ImageToSend {
     });
   }
   return {
-    kernel: `${folder}/vmlinux`,
+    kernel: packagePath(DEMO_KERNEL),
     initrd: `${folder}/initrd.cpio.gz`,
     cmdline: readFileSync(cmdline, "utf8").trim(),
     guestAgent: true,
     isBuiltIn: true,
   };
-}
-
-/** Returns those of the kernel and the initrd, or undefined if an earlier checkout has built the image. */
-export function readDemoChecksums(): readonly string[] | undefined {
-  const path = `${packagePath(DEMO_IMAGE_DIR)}/sha256`;
-  return existsSync(path) ? readFileSync(path, "utf8").trim().split(" ") : undefined;
 }

@@ -19,8 +19,10 @@ import {
   type ImportFile,
   needsDownload,
 } from "./image-source.ts";
-import { withContainerKernel } from "./known-image.ts";
+import { findEarlierKernel } from "./earlier-kernel.ts";
 import { findStoredFiles, type StoredFiles } from "./stored-files.ts";
+import { forOlderPeers } from "#model/cluster/rolling-upgrade.ts";
+import { CONTAINER_WORKLOAD } from "#model/image/image.ts";
 
 export interface ImageToImport {
   readonly name: string;
@@ -54,20 +56,19 @@ export async function sendImage(context: CommandContext, request: ImageToImport)
   const options = { io, signal, onProgress, ...registry };
   let stored: StoredFiles | undefined;
   const findStoredLayers: FindStoredLayers = async (container) => {
-    const bootFiles = await findKernel(withContainerKernel(given), options);
-    stored = await findStoredFiles(context, {
-      ...container,
-      name,
-      bootFiles,
-      hasOwnKernel: given.kernel !== undefined,
-    });
+    stored = await findStoredFiles(context, { ...container, name, bootFiles: await findKernel(given, options) });
     return stored.diffIds;
   };
   const disk = await findDisk(pinned(given, expected), { ...options, findStoredLayers });
   await using closing = new AsyncDisposableStack();
   closing.defer(async () => disk?.close?.());
-  const image = disk?.isContainerImage === true ? withContainerKernel(given) : given;
-  const files = [...(stored?.files ?? (await findKernel(image, options))), ...(disk === undefined ? [] : [disk])];
+  const isContainer = disk?.isContainerImage === true && given.kernel === undefined;
+  const earlier = isContainer ? forOlderPeers("nodeKernels", await findEarlierKernel(context)) : undefined;
+  const files = [
+    ...(earlier?.files ?? []),
+    ...(stored?.files ?? (await findKernel(given, options))),
+    ...(disk === undefined ? [] : [disk]),
+  ];
   const own = given.kernel === undefined ? files.slice(-1) : files.filter(({ role }) => role !== ImageFileRole.LAYERS);
   const digest = await digestOfFiles(own, signal, expected);
   trace.recordStep("cli.fetch", startTimeMs);
@@ -82,8 +83,8 @@ export async function sendImage(context: CommandContext, request: ImageToImport)
   const header = {
     name,
     files: files.map((file) => ({ ...file, sizeBytes: BigInt(file.sizeBytes) })),
-    commandLine: image.cmdline ?? "",
-    guestAgent: image.guestAgent,
+    commandLine: [earlier?.options, isContainer && CONTAINER_WORKLOAD, given.cmdline].filter(Boolean).join(" "),
+    guestAgent: given.guestAgent || isContainer,
     operationId: request.operationId,
     source,
     appliedFrom: request.appliedFrom ?? "",

@@ -3,7 +3,6 @@ import { ImageFileRole, ImageService, type StoredImageFile } from "#gen/api/blix
 import type { CommandContext } from "../../context.ts";
 import type { ContainerIdentity } from "../../registry/container-archive.ts";
 import { type ImportFile, joinDigests, sha256Of } from "./image-source.ts";
-import { readDemoChecksums } from "./known-image.ts";
 
 export interface StoredFiles {
   /** The kernel and the initrd, with or without their bytes, and then the stored layer files. */
@@ -13,19 +12,16 @@ export interface StoredFiles {
 
 export interface ContainerImport extends ContainerIdentity {
   readonly name: string;
-  /** The kernel and the initrd. */
+  /** The kernel and the initrd, if the user has given them. */
   readonly bootFiles: readonly ImportFile[];
-  /** They are not those of Blixard, so they belong to the source. */
-  readonly hasOwnKernel: boolean;
 }
 
 export async function findStoredFiles(
   { node, signal }: Pick<CommandContext, "node" | "signal">,
-  { name, digest, diffIds, bootFiles, hasOwnKernel }: ContainerImport,
+  { name, digest, diffIds, bootFiles }: ContainerImport,
 ): Promise<StoredFiles> {
-  const known = hasOwnKernel ? undefined : readDemoChecksums();
-  const sums = known ?? (await Promise.all(bootFiles.map((file) => sha256Of(file, signal))));
-  const sourceDigest = joinDigests([...(hasOwnKernel ? sums.map((sum) => `sha256:${sum}`) : []), digest]);
+  const sums = await Promise.all(bootFiles.map((file) => sha256Of(file, signal)));
+  const sourceDigest = joinDigests([...sums.map((sum) => `sha256:${sum}`), digest]);
   const request = { name, sourceDigest, diffIds: [...diffIds], sha256: [...sums] };
   const { files: stored } = await node.client(ImageService).listReusableFiles(request);
   const layers = stored.filter(({ role }) => role === ImageFileRole.LAYERS);
@@ -36,6 +32,6 @@ export async function findStoredFiles(
   return { files: [...boot, ...layers.map(withoutBytes)], diffIds: new Set(layers.flatMap((file) => file.diffIds)) };
 }
 
-function withoutBytes({ role, sha256 }: StoredImageFile): ImportFile {
+export function withoutBytes({ role, sha256 }: Pick<StoredImageFile, "role" | "sha256">): ImportFile {
   return { role, sha256, isStored: true, sizeBytes: 0, isContainerImage: false, async *read() {} };
 }

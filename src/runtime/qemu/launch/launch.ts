@@ -49,6 +49,7 @@ import { prepareFileSystem } from "#disks/qemu/file-system.ts";
 import { adoptVolumes, requireVolume } from "#disks/qemu/volume-files.ts";
 import { egressRangesOf } from "#model/vm/vm-network.ts";
 import { dropFromBaseline } from "#disks/qemu/baseline-file.ts";
+import { withNodeKernel } from "./node-kernel.ts";
 
 // Another program may take a chosen port before QEMU opens it.
 const PORT_ATTEMPTS = 3;
@@ -81,8 +82,13 @@ export async function launchVm(
     return { request: based, disks: await makeDisks(based, { directory, hasNewRoot }, host, signal) };
   });
   if (copy !== undefined) await startWithCopy(files, request.instanceId, copy, disks);
-  const launch = { request, directory, host, signal };
   const saved = await findResumeSource(request, directory, host, signal);
+  const launch = {
+    request: saved === undefined ? await withNodeKernel(request, host) : request,
+    directory,
+    host,
+    signal,
+  };
   if (saved?.memoryPath === undefined || planContinuation(saved.machine, host).opensMemoryReadOnly === true) {
     return launchOnDisks(launch, { disks, saved });
   }

@@ -2,7 +2,13 @@
 import { encodeSecrets, type GuestCommand, type PowerOff } from "#guardian/protocol.ts";
 import { mayStartElsewhere } from "#disks/rules/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
-import { type DiskBase, type MaterializedImage, type SavedMachine, supportsPrograms } from "#model/image/image.ts";
+import {
+  bootsKernel,
+  type DiskBase,
+  type MaterializedImage,
+  type SavedMachine,
+  supportsPrograms,
+} from "#model/image/image.ts";
 import { declaresHealthCheck } from "#model/image/container-traits.ts";
 import { stopTimeoutOf, USUAL_GRACE_PERIOD_MS } from "#model/vm/guest-timeouts.ts";
 import { formatTraceparent } from "#trace/w3c-trace-context.ts";
@@ -84,13 +90,14 @@ function planHardware(request: LaunchRequest, host: OfferingHost, saved: SavedMa
   const { spec, image, trace, commonCpu, commonAddressBits } = request;
   const { accelerator, machineType: usual, tscKhz } = host.capabilities;
   // A microvm has no firmware that boots a disk.
-  const machineType = image.kernelPath === undefined ? "q35" : (spec.machine ?? usual);
+  const machineType = bootsKernel(image) ? (spec.machine ?? usual) : "q35";
   if (machineType === "microvm" && accelerator === "tcg") {
     requireTscFrequency(tscKhz, `${image.commandLine} ${spec.commandLine}`);
   }
   const { cpu, memoryBytes } = spec;
   const hasBaggage = trace?.baggage !== undefined;
-  return planBootMachine(host, { machineType, cpu, commonCpu, commonAddressBits, memoryBytes, hasBaggage });
+  const machine = planBootMachine(host, { machineType, cpu, commonCpu, commonAddressBits, memoryBytes, hasBaggage });
+  return { ...machine, ...(image.runtime && { runtime: image.runtime }) };
 }
 
 function planMachine(input: LaunchInput, hardware: BareMachine): QemuPlan {
@@ -99,7 +106,7 @@ function planMachine(input: LaunchInput, hardware: BareMachine): QemuPlan {
   if (image.kernelPath === undefined && image.disk === undefined) {
     throw new BlixardError("IMAGE_INVALID", `image ${spec.image} has neither a kernel nor a disk`);
   }
-  const hasKernel = image.kernelPath !== undefined;
+  const hasKernel = bootsKernel(image);
   return {
     vmId,
     vmName,
@@ -145,7 +152,7 @@ function planProgramDisks({ spec, image }: LaunchRequest): readonly DiskBase[] {
 function planNote(input: LaunchInput, plan: QemuPlan, hardware: BareMachine): InstanceNote {
   const { request, host, disks, network, saved } = input;
   const { spec, image, vmName } = request;
-  const hasKernel = image.kernelPath !== undefined;
+  const hasKernel = bootsKernel(image);
   const tscKhz = plan.machineType === "microvm" ? host.capabilities.tscKhz : undefined;
   return {
     version: 1,
@@ -167,7 +174,10 @@ function planNote(input: LaunchInput, plan: QemuPlan, hardware: BareMachine): In
     mayReport: hasSeed(request) && spec.guestAgent !== false,
     readyPort: spec.readyPort === 0 ? undefined : spec.readyPort,
     mustReport: mustReport(spec, image),
-    gracePeriodMs: supportsPrograms(image) && spec.stopTimeoutMs === 0 ? USUAL_GRACE_PERIOD_MS : undefined,
+    gracePeriodMs:
+      (hardware.runtime !== undefined || supportsPrograms(image)) && spec.stopTimeoutMs === 0
+        ? USUAL_GRACE_PERIOD_MS
+        : undefined,
     renewCommand: spec.renewCommand,
     publishedPorts: network.publishedPorts,
     disks: disks.map((disk) => disk.name),
@@ -247,8 +257,8 @@ function planPowerOff({ expectsAgent }: InstanceNote): PowerOff {
     : { channel: "qmp", line: JSON.stringify({ execute: "system_powerdown" }) };
 }
 
-export function needsUefi({ kernelPath, disk }: MaterializedImage): boolean {
-  return kernelPath === undefined && disk?.firmware === "uefi";
+export function needsUefi(image: MaterializedImage): boolean {
+  return !bootsKernel(image) && image.disk?.firmware === "uefi";
 }
 
 /** QEMU itself opens the guest's connections to the outside. */

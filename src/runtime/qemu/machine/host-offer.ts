@@ -1,7 +1,7 @@
 /**
- * Tracks what this host offers to new guests: accelerator, version of QEMU, machine type and processor. It changes
- * while the node runs, when KVM becomes usable or QEMU is upgraded. QEMU is asked about the processor once for each
- * version.
+ * Tracks what this host offers to new guests: accelerator, version of QEMU, machine type, processor and kernel. It
+ * changes while the node runs, when KVM becomes usable, or QEMU or the kernel is upgraded. QEMU is asked about the
+ * processor once for each version.
  */
 import { readFileSync } from "node:fs";
 import { BlixardError, causeChain } from "#base/errors.ts";
@@ -69,9 +69,8 @@ export function createHostOffers(options: HostOptions, host: LaunchHost, run: Ru
       if (!signal.aborted) logger.warn("could not find out what the processor offers; retrying later", {}, error);
       return undefined;
     });
-    return {
-      capabilities: { driver: "qemu", ...chosen, hypervisorVersion, machineType, processor, tscKhz, missingLimits },
-    };
+    const offered = { hypervisorVersion, machineType, processor, tscKhz, guestRuntime: await host.installed.version() };
+    return { capabilities: { driver: "qemu", ...chosen, ...offered, missingLimits } };
   }
 
   async function current(): Promise<HostOffer> {

@@ -16,6 +16,7 @@ import type { RenewalQueue } from "../guest/renewal-queue.ts";
 import type { SealedMemory } from "../host/sealed-memory.ts";
 import { createVersionReader } from "../host/qemu-version.ts";
 import type { MachineSecrets } from "./machine-effects.ts";
+import type { InstalledRuntime } from "../host/installed-runtime.ts";
 
 /** The host offers this to new guests at one moment. See `host-offer.ts`. */
 export interface HostOffer {
@@ -28,8 +29,8 @@ export interface LaunchHost extends Omit<MachineEnvironment, "host"> {
   /** Version of QEMU, which an upgrade may have replaced since the start. */
   readonly readVersion: () => Promise<string>;
   readonly qemuPath: string;
-  /** It has the kernel and the initrd for guests that work for the node. */
-  readonly demoImageDir: string;
+  /** Containers boot it, and so do the guests that work for the node. */
+  readonly installed: InstalledRuntime;
   readonly tools: FindToolOptions;
   readonly isRoot: boolean;
   readonly confinement: Confinement;

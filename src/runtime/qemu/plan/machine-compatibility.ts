@@ -30,7 +30,7 @@ const FIRST_VERSION_WITH_READ_ONLY_MEMORY = 8.2;
 export type BareMachine = Omit<SavedMachine, "devices">;
 
 export interface MachineHost {
-  readonly capabilities: Pick<RuntimeCapabilities, "hypervisorVersion" | "processor" | "tscKhz"> &
+  readonly capabilities: Pick<RuntimeCapabilities, "hypervisorVersion" | "processor" | "tscKhz" | "guestRuntime"> &
     Pick<SavedMachine, "accelerator">;
 }
 

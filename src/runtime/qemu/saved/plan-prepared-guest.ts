@@ -4,7 +4,7 @@
  *  - VMs of an image, with `runtime.warm_start`.
  */
 import { createHash } from "node:crypto";
-import type { MaterializedImage } from "#model/image/image.ts";
+import { bootsKernel, type MaterializedImage } from "#model/image/image.ts";
 import { sharedSettings } from "#model/image/template.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
 import { type BareMachine, findDifferences, type MachineHost } from "../plan/machine-compatibility.ts";
@@ -34,13 +34,14 @@ export function planPreparedGuest({ image, spec, host, offered, warmStart }: Pre
   if (!isWanted || !canBeSaved(image, spec)) return undefined;
   // The clock is compared later, with a tolerance.
   const machine = { ...offered, tscKhz: 0 };
+  const runtime = image.usesNodeKernel === true ? host.capabilities.guestRuntime : undefined;
   // Guests with cloud-init get the agent from the node.
-  const identity = JSON.stringify([image.digest, sharedSettings(spec), machine, agentBuildSum]);
+  const identity = JSON.stringify([image.digest, sharedSettings(spec), machine, agentBuildSum, runtime]);
   return createHash("sha256").update(identity).digest("hex");
 }
 
 function canBeSaved(image: MaterializedImage, spec: VmSpec): boolean {
-  const hasUefi = image.kernelPath === undefined && image.disk?.firmware === "uefi";
+  const hasUefi = !bootsKernel(image) && image.disk?.firmware === "uefi";
   // A guest that belongs to no VM has no address in a private network.
   if (spec.network.kind === "private") return false;
   return (spec.guestAgent ?? image.guestAgent) && spec.disks.length + spec.programs.length === 0 && !hasUefi;
