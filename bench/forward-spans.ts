@@ -5,13 +5,16 @@
 import { fromBinary, toBinary } from "@bufbuild/protobuf";
 import { ExportTraceServiceRequestSchema as Request } from "#gen/otlp/opentelemetry/proto/collector/trace/v1/trace_service_pb.ts";
 import type { GuestRequest } from "#telemetry/guest-port.ts";
+import { createCallInlets } from "#telemetry/guest/calls/call-inlets.ts";
 import { createMemberCounts } from "#telemetry/guest/group/member-counts.ts";
-import { openGuestInlet } from "#telemetry/guest/guest-inlet.ts";
+import { type InletEnvironment, openGuestInlet } from "#telemetry/guest/guest-inlet.ts";
 import { createInertMetrics } from "#telemetry/metrics/inert-metrics.ts";
 import { encodeJson } from "#telemetry/otlp/encode/encode-json.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
+import { createRandomIds } from "#telemetry/tracing/random-ids.ts";
 import { aGuestSpan, tracesRequest } from "#test/support/guest-requests.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 import { speedBudget } from "./budget.ts";
 import type { BenchmarkRow } from "./report.ts";
 import { bootstrap, median } from "./statistics.ts";
@@ -27,20 +30,24 @@ export async function benchForwardSpans(): Promise<BenchmarkRow[]> {
   const clock = createSystemClock();
   let forwarded = 0;
   const boot = { traceId: "a".repeat(32), spanId: "b".repeat(16), sampled: true };
+  const outlet: Pick<InletEnvironment, "scope" | "routes" | "keeper"> = {
+    scope: { name: "blixard" },
+    routes: {
+      isReady: () => true,
+      expectsTotals: () => true,
+      forward: (_vm, _signal, { items }) => void (forwarded = items),
+    },
+    // This thread only copies the bytes for the history.
+    keeper: { keepOfVm: ({ request }) => void new Uint8Array(request.bytes) },
+  };
   using inlet = openGuestInlet(
     {
       nodeId: "node-1",
       resource: { attributes: { "service.name": "blixard" } },
-      scope: { name: "blixard" },
+      ...outlet,
       bytesPerSecond: 2 ** 40,
       maximumSeries: 0,
-      routes: {
-        isReady: () => true,
-        expectsTotals: () => true,
-        forward: (_vm, _signal, { items }) => void (forwarded = items),
-      },
-      // This thread only copies the bytes for the history.
-      keeper: { keepOfVm: ({ request }) => void new Uint8Array(request.bytes) },
+      calls: createCallInlets({ ...outlet, ids: createRandomIds(), clock, tasks: strictTasks() }),
       members: createMemberCounts(clock),
       turns: { enter: () => undefined },
       newSpanId: () => boot.spanId,

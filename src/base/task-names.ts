@@ -8,6 +8,7 @@ export type TaskName =
   | "backup_lock"
   | "backup_transfer"
   | "bridges"
+  | "calls"
   | "certificate"
   | "certificate_order"
   | "control_loop"

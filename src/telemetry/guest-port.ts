@@ -6,6 +6,7 @@
  */
 import type { httpServer } from "#gen/telemetry/spans.ts";
 import type { TraceContext } from "#base/trace-context.ts";
+import type { CallTree, ObservedCalls } from "#model/calls/observed-calls.ts";
 import type {
   CountSource,
   ExampleSpan,
@@ -14,6 +15,7 @@ import type {
   RequestCounts,
 } from "#model/group/request-counts.ts";
 import type { OwnerIdentity, VmIdentity } from "#model/telemetry/vm-attributes.ts";
+import type { SpanAttributes } from "#model/telemetry/recorded-span.ts";
 import type { LogRecord } from "#model/log/log-query.ts";
 import type { AttributesOf } from "./port.ts";
 import type { SecretMask } from "#model/secret/secret-mask.ts";
@@ -35,6 +37,35 @@ export interface GuestTelemetry {
    */
   recordEdgeSpans(vm: VmIdentity & Pick<GuestSource, "owner">, spans: readonly EdgeSpan[]): boolean;
   readonly members: MemberCounts;
+  readonly calls: CallTelemetry;
+}
+
+/** Takes the calls that the node reads from the traffic of its guests. All its times are those of the node. */
+export interface CallTelemetry {
+  /** It stays for a minute after the VM's machine has ended, for the last calls. Undefined: the VM is not here. */
+  inletOf(vmId: string): CallInlet | undefined;
+  /** The listener gets the spans that the edge of this node has kept. */
+  onEdgeSpans(listener: (vmId: string, spans: readonly EdgeSpan[]) => void): Disposable;
+}
+
+export interface CallInlet {
+  /** Adds the calls to the VM's metrics. Returns them without the VM's secrets. */
+  count(observed: readonly ObservedCalls[]): readonly ObservedCalls[];
+  /**
+   * Keeps and forwards the spans that no SDK in the guest reports. It may wait some seconds for that SDK.
+   * @returns the span that stands for the root and for each child, if one is known. Undefined: the tree was dropped
+   */
+  record(tree: CallTree): Promise<readonly (TraceContext | undefined)[] | undefined>;
+  /** Keeps and forwards what else the node knows about a call to this VM. */
+  recordSpan(span: CallDetail): void;
+}
+
+export interface CallDetail {
+  readonly parent: TraceContext;
+  readonly name: string;
+  readonly startTimeMs: number;
+  readonly endTimeMs: number;
+  readonly attributes: SpanAttributes;
 }
 
 /** The requests of members of groups and of single VMs, as far as this node sees them. */
@@ -75,10 +106,14 @@ export interface EdgeSpan {
   readonly caller: TraceContext | undefined;
   /** The evidence of a release may name it, so it stays longest. */
   readonly isExample?: boolean;
+  /** The proxy has called the VM from this port. */
+  readonly sourcePort?: number | undefined;
 }
 
 export interface GuestSource extends VmIdentity {
   readonly owner?: OwnerIdentity | undefined;
+  /** The VM's telemetry is off. The calls that the node reads then stay in the cluster. */
+  readonly isOff?: boolean;
   checks?(): readonly HttpCheck[];
   /** The guest's clock minus the node's. */
   clockOffsetMs?(): number;

@@ -85,11 +85,13 @@ export function createGuestSignals(
     const { openGuestEndpoint } = environment;
     if (current === undefined || openGuestEndpoint === undefined) return;
     const { vmId, vmName, project, spec } = current;
+    const isOff = spec.guestTelemetry === "off";
     const endpoint = openGuestEndpoint({
       vmId,
       vmName,
       project,
       owner: current.owner,
+      isOff,
       bootId: () => (machine.guest.bootId ?? machine.instanceId).replaceAll(/\W/g, "").slice(0, 8),
       secretMask: machine.guest.secretMask,
       checks: () => (spec.livePath === "" ? [] : [{ path: spec.livePath, intervalMs: probeIntervalOf(spec) }]),
@@ -103,7 +105,6 @@ export function createGuestSignals(
       },
     });
     const wantsJournal = spec.guestTelemetry === "journal";
-    const isOff = spec.guestTelemetry === "off";
     attached = { machine, endpoint, ended: new AbortController(), isOff, wantsJournal, reportedAtMs: -Infinity };
     if (isOff) return;
     machine.guest.acceptTelemetry((connection) => endpoint.accept(connection));

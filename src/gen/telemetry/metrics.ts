@@ -110,6 +110,26 @@ export const backupJobDuration = {
   buckets: [1,5,15,60,300,900,3600,14400],
 } as const;
 
+/** Time that a guest waited on connections that use TLS or an unknown protocol. It is sent with the guest's resource, over OTLP only. */
+export const vmConnectionDuration = {
+  name: "blixard.vm.connection.duration",
+  prometheusName: "blixard_vm_connection_duration_seconds",
+  instrument: "histogram",
+  unit: "s",
+  valueType: "double",
+  brief: "Time that a guest waited on connections that use TLS or an unknown protocol. It is sent with the guest's resource, over OTLP only.",
+  attributes: {
+    "blixard.call.phase": { type: "string", requirement: "required" },
+    "network.protocol.name": { type: "string", requirement: "required" },
+    "server.address": { type: "string", requirement: "required" },
+    "server.port": { type: "int", requirement: "required" },
+    "db.system.name": { type: "string", requirement: "recommended" },
+    "blixard.call.callee": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
+  buckets: [0.001,0.005,0.01,0.05,0.1,0.5,1,5,10],
+} as const;
+
 /** Expiry time of a certificate for routes, in seconds since 1970. Only the leader reports it. */
 export const certificateExpirationTimestamp = {
   name: "blixard.certificate.expiration.timestamp",
@@ -2746,11 +2766,14 @@ export const dbClientOperationDuration = {
   brief: "Duration of database client operations.",
   attributes: {
     "db.system.name": { type: "string", requirement: "required" },
-    "db.operation.name": { type: "string", requirement: "required", values: attributes["db.operation.name"].values },
+    "db.operation.name": { type: "string", requirement: "required" },
     "db.collection.name": { type: "string", requirement: "recommended" },
     "db.response.status_code": { type: "string", requirement: "recommended" },
     "server.address": { type: "string", requirement: "recommended" },
     "server.port": { type: "int", requirement: "recommended" },
+    "db.query.summary": { type: "string", requirement: "recommended" },
+    "db.query.text": { type: "string", requirement: "recommended" },
+    "blixard.call.callee": { type: "string", requirement: "recommended" },
     "error.type": { type: "string", requirement: "conditionally_required" },
   },
   buckets: [0.001,0.005,0.01,0.05,0.1,0.5,1,5,10],
@@ -2771,13 +2794,36 @@ export const httpServerRequestDuration = {
     "http.response.status_code": { type: "int", requirement: "recommended" },
     "network.protocol.version": { type: "string", requirement: "recommended" },
     "error.type": { type: "string", requirement: "conditionally_required" },
+    "network.protocol.name": { type: "string", requirement: "recommended" },
     "rpc.status_code": { type: "string", requirement: "recommended" },
+    "blixard.call.caller": { type: "string", requirement: "recommended" },
     "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.service.name": { type: "string", requirement: "recommended" },
     "blixard.vm.id": { type: "string", requirement: "recommended" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
   },
   seriesLimit: 50000,
+  buckets: [0.005,0.01,0.025,0.05,0.075,0.1,0.25,0.5,0.75,1,2.5,5,7.5,10],
+} as const;
+
+/** Duration of HTTP client requests. */
+export const httpClientRequestDuration = {
+  name: "http.client.request.duration",
+  prometheusName: "http_client_request_duration_seconds",
+  instrument: "histogram",
+  unit: "s",
+  valueType: "double",
+  brief: "Duration of HTTP client requests.",
+  attributes: {
+    "http.request.method": { type: "string", requirement: "required", values: attributes["http.request.method"].values },
+    "server.address": { type: "string", requirement: "required" },
+    "server.port": { type: "int", requirement: "required" },
+    "blixard.call.callee": { type: "string", requirement: "required" },
+    "url.template": { type: "string", requirement: "recommended" },
+    "http.response.status_code": { type: "int", requirement: "recommended" },
+    "network.protocol.name": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
   buckets: [0.005,0.01,0.025,0.05,0.075,0.1,0.25,0.5,0.75,1,2.5,5,7.5,10],
 } as const;
 
@@ -3342,6 +3388,27 @@ export const rpcServerCallDuration = {
     "error.type": { type: "string", requirement: "conditionally_required" },
     "server.address": { type: "string", requirement: "opt_in" },
     "server.port": { type: "int", requirement: "opt_in" },
+    "blixard.call.caller": { type: "string", requirement: "recommended" },
+  },
+  buckets: [0.005,0.01,0.025,0.05,0.075,0.1,0.25,0.5,0.75,1,2.5,5,7.5,10],
+} as const;
+
+/** Measures the duration of an outgoing Remote Procedure Call (RPC). */
+export const rpcClientCallDuration = {
+  name: "rpc.client.call.duration",
+  prometheusName: "rpc_client_call_duration_seconds",
+  instrument: "histogram",
+  unit: "s",
+  valueType: "double",
+  brief: "Measures the duration of an outgoing Remote Procedure Call (RPC).",
+  attributes: {
+    "rpc.system.name": { type: "string", requirement: "required", values: attributes["rpc.system.name"].values },
+    "rpc.method": { type: "string", requirement: "required" },
+    "blixard.call.callee": { type: "string", requirement: "required" },
+    "rpc.status_code": { type: "string", requirement: "recommended" },
+    "server.address": { type: "string", requirement: "recommended" },
+    "server.port": { type: "int", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
   },
   buckets: [0.005,0.01,0.025,0.05,0.075,0.1,0.25,0.5,0.75,1,2.5,5,7.5,10],
 } as const;

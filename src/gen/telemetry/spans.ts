@@ -92,6 +92,23 @@ export const backupProgress = {
   },
 } as const;
 
+/** A guest waited on a connection that uses TLS or an unknown protocol. */
+export const vmConnection = {
+  name: "vm.connection",
+  kind: "client",
+  brief: "A guest waited on a connection that uses TLS or an unknown protocol.",
+  attributes: {
+    "blixard.call.phase": { type: "string", requirement: "required" },
+    "network.protocol.name": { type: "string", requirement: "required" },
+    "server.address": { type: "string", requirement: "required" },
+    "server.port": { type: "int", requirement: "required" },
+    "db.system.name": { type: "string", requirement: "recommended" },
+    "blixard.call.callee": { type: "string", requirement: "recommended" },
+    "blixard.call.parent": { type: "string", requirement: "recommended", values: attributes["blixard.call.parent"].values },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
+} as const;
+
 /** The leader tries to get a certificate by ACME. */
 export const certificateOrder = {
   name: "certificate.order",
@@ -1077,19 +1094,25 @@ export const vmInterruption = {
   },
 } as const;
 
-/** A call to the store. */
+/** A call to the store, or of a guest to a database. */
 export const dbClient = {
   name: "db.client",
   kind: "client",
-  brief: "A call to the store.",
+  brief: "A call to the store, or of a guest to a database.",
   attributes: {
     "db.system.name": { type: "string", requirement: "required" },
-    "db.operation.name": { type: "string", requirement: "required", values: attributes["db.operation.name"].values },
+    "db.operation.name": { type: "string", requirement: "required" },
     "db.collection.name": { type: "string", requirement: "recommended" },
     "db.response.status_code": { type: "string", requirement: "recommended" },
     "db.operation.batch.size": { type: "int", requirement: "recommended" },
     "server.address": { type: "string", requirement: "recommended" },
     "server.port": { type: "int", requirement: "recommended" },
+    "db.namespace": { type: "string", requirement: "recommended" },
+    "db.query.summary": { type: "string", requirement: "recommended" },
+    "db.query.text": { type: "string", requirement: "recommended" },
+    "db.response.returned_rows": { type: "int", requirement: "recommended" },
+    "blixard.call.callee": { type: "string", requirement: "recommended" },
+    "blixard.call.parent": { type: "string", requirement: "recommended", values: attributes["blixard.call.parent"].values },
     "blixard.store.revision": { type: "int", requirement: "recommended" },
     "blixard.store.succeeded": { type: "boolean", requirement: "recommended" },
     "blixard.store.operation_count": { type: "int", requirement: "recommended" },
@@ -1099,11 +1122,11 @@ export const dbClient = {
   },
 } as const;
 
-/** A request to a route, as the edge sees it. It goes where the telemetry of the project's guests goes. */
+/** A request to a route, as the edge sees it, or to a guest, as its node has read it. It goes where the telemetry of the project's guests goes. */
 export const httpServer = {
   name: "http.server",
   kind: "server",
-  brief: "A request to a route, as the edge sees it. It goes where the telemetry of the project's guests goes.",
+  brief: "A request to a route, as the edge sees it, or to a guest, as its node has read it. It goes where the telemetry of the project's guests goes.",
   attributes: {
     "http.request.method": { type: "string", requirement: "required", values: attributes["http.request.method"].values },
     "url.scheme": { type: "string", requirement: "required" },
@@ -1116,15 +1139,39 @@ export const httpServer = {
     "server.port": { type: "int", requirement: "recommended" },
     "client.address": { type: "string", requirement: "recommended" },
     "error.type": { type: "string", requirement: "conditionally_required" },
-    "blixard.edge.request.result": { type: "string", requirement: "required", values: attributes["blixard.edge.request.result"].values },
-    "blixard.project.name": { type: "string", requirement: "required" },
-    "blixard.service.name": { type: "string", requirement: "required" },
-    "blixard.node.id": { type: "string", requirement: "required" },
+    "blixard.edge.request.result": { type: "string", requirement: "conditionally_required", values: attributes["blixard.edge.request.result"].values },
+    "blixard.project.name": { type: "string", requirement: "conditionally_required" },
+    "blixard.service.name": { type: "string", requirement: "conditionally_required" },
+    "blixard.node.id": { type: "string", requirement: "conditionally_required" },
     "blixard.route.name": { type: "string", requirement: "recommended" },
     "blixard.vm.id": { type: "string", requirement: "recommended" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
     "blixard.group.name": { type: "string", requirement: "recommended" },
     "blixard.group.version": { type: "int", requirement: "recommended" },
+    "network.protocol.name": { type: "string", requirement: "recommended" },
+    "blixard.call.caller": { type: "string", requirement: "recommended" },
+    "blixard.call.omitted": { type: "int", requirement: "recommended" },
+  },
+} as const;
+
+/** A request that a guest has made, as its node has read it. */
+export const httpClient = {
+  name: "http.client",
+  kind: "client",
+  brief: "A request that a guest has made, as its node has read it.",
+  attributes: {
+    "http.request.method": { type: "string", requirement: "required", values: attributes["http.request.method"].values },
+    "server.address": { type: "string", requirement: "required" },
+    "server.port": { type: "int", requirement: "required" },
+    "url.full": { type: "string", requirement: "required" },
+    "url.path": { type: "string", requirement: "recommended" },
+    "url.template": { type: "string", requirement: "recommended" },
+    "http.response.status_code": { type: "int", requirement: "recommended" },
+    "network.protocol.name": { type: "string", requirement: "recommended" },
+    "network.protocol.version": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+    "blixard.call.callee": { type: "string", requirement: "recommended" },
+    "blixard.call.parent": { type: "string", requirement: "recommended", values: attributes["blixard.call.parent"].values },
   },
 } as const;
 
@@ -1150,6 +1197,8 @@ export const rpcServer = {
     "blixard.vm.name": { type: "string", requirement: "recommended" },
     "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.image.name": { type: "string", requirement: "recommended" },
+    "blixard.call.caller": { type: "string", requirement: "recommended" },
+    "blixard.call.omitted": { type: "int", requirement: "recommended" },
     "blixard.error.code": { type: "string", requirement: "recommended" },
     "error.type": { type: "string", requirement: "conditionally_required" },
   },
@@ -1169,6 +1218,8 @@ export const rpcClient = {
     "network.peer.address": { type: "string", requirement: "recommended" },
     "network.peer.port": { type: "int", requirement: "recommended" },
     "network.transport": { type: "string", requirement: "recommended", values: attributes["network.transport"].values },
+    "blixard.call.callee": { type: "string", requirement: "recommended" },
+    "blixard.call.parent": { type: "string", requirement: "recommended", values: attributes["blixard.call.parent"].values },
     "blixard.operation.id": { type: "string", requirement: "recommended" },
     "blixard.error.code": { type: "string", requirement: "recommended" },
     "error.type": { type: "string", requirement: "conditionally_required" },

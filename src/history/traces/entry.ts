@@ -143,7 +143,8 @@ function readRequest(span: WireReader, facts: SpanFacts, service: string, { chec
   const isCheck = isCheckAmong(served, checkPaths);
   // The edge makes a span without sampling only for a request that has failed or was slow.
   const isNotable = isFailed || facts.endTimeMs - facts.startTimeMs >= LEAST_SLOW_MS;
-  const isHalf = facts.parentSpanId === "" && isNotable && !isCheck;
+  // The nodes have already joined a request that was read from the traffic with the edge's span, if there is one.
+  const isHalf = facts.parentSpanId === "" && isNotable && !isCheck && served.caller === undefined;
   return {
     route: "",
     path: undefined,

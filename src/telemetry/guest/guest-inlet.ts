@@ -40,6 +40,7 @@ import { RequestQueue } from "../otlp/request-queue.ts";
 import type { CounterCell, Logger, Metrics } from "../port.ts";
 import { createGuestResource } from "../resource/guest-resource.ts";
 import type { SpanKeeper, SpansOfVm } from "../span-keeper.ts";
+import type { CallInlets } from "./calls/call-inlets.ts";
 import { openApplicationCounter } from "./group/count-application.ts";
 import type { MemberLedger } from "./group/member-counts.ts";
 import type { GuestRoutes } from "./guest-routes.ts";
@@ -62,6 +63,7 @@ export interface InletEnvironment {
   readonly routes: Pick<GuestRoutes, "forward" | "isReady" | "expectsTotals">;
   readonly keeper: Pick<SpanKeeper, "keepOfVm">;
   readonly members: MemberLedger;
+  readonly calls: Pick<CallInlets, "open">;
   /** Shared by all VMs, so that many at once do not block the node. */
   readonly turns: TurnQueue;
   readonly newSpanId: () => string;
@@ -104,6 +106,21 @@ function openPipeline(environment: InletEnvironment, source: GuestSource) {
   const rate = createTokenBucket(BURST_SECONDS * bytesPerSecond, bytesPerSecond, () => clock.monotonicMs());
   const admitSeries = createSeriesLimit(environment.maximumSeries, () => clock.monotonicMs());
   const closed = new AbortController();
+  const serviceName = (claimed: string) => serviceNameOf(withDefaultName(claimed, source), environment.resource);
+  const attributes = { ...identity, "host.id": source.vmId, "host.name": source.vmName };
+  const serviceVersion = group?.version.toString();
+  const calls = environment.calls.open(source, {
+    rate,
+    admitSeries,
+    resource: () => ({
+      attributes: {
+        "service.name": serviceName(""),
+        "service.instance.id": `${source.vmId}/${source.bootId()}/calls`,
+        ...(serviceVersion !== undefined && { "service.version": serviceVersion }),
+        ...attributes,
+      },
+    }),
+  });
 
   /** Adds the CPU time of the step to `spent`, also if it throws. */
   async function inTurn<T>(step: () => T, spent = { cpuMs: 0 }): Promise<T> {
@@ -129,10 +146,10 @@ function openPipeline(environment: InletEnvironment, source: GuestSource) {
   function* pass(signal: GuestSignal, bytes: Buffer): Steps<StampedRequest> {
     const masked = source.secretMask === undefined ? bytes : yield* source.secretMask.applyInSteps(bytes);
     const stamped = yield* stampRequest(signal, masked, {
-      attributes: { ...identity, "host.id": source.vmId, "host.name": source.vmName },
+      attributes,
       instance: `${source.vmId}/${source.bootId()}`,
-      serviceName: (claimed) => serviceNameOf(withDefaultName(claimed, source), environment.resource),
-      serviceVersion: group?.version.toString(),
+      serviceName,
+      serviceVersion,
       nowMs: clock.now(),
       causes: source.causes(),
       admitSeries,
@@ -142,6 +159,7 @@ function openPipeline(environment: InletEnvironment, source: GuestSource) {
     yield;
     routes.forward(source, signal, stamped);
     const examples = application && (yield* application.count(signal, stamped.bytes));
+    yield* calls.noteReported(signal, stamped.bytes);
     if (signal !== "traces") return stamped;
     yield;
     keep(stamped, examples);
@@ -202,6 +220,7 @@ function openPipeline(environment: InletEnvironment, source: GuestSource) {
 
   function close(): void {
     closed.abort();
+    calls.close();
     application?.[Symbol.dispose]();
     counters.remove();
   }

@@ -10,6 +10,7 @@ import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
 import type { GuestTelemetry } from "../guest-port.ts";
 import type { GuestOptions } from "../telemetry-options.ts";
 import { createRandomIds } from "../tracing/random-ids.ts";
+import { createCallInlets } from "./calls/call-inlets.ts";
 import { createEdgeSpans } from "./edge-spans.ts";
 import { createMemberCounts } from "./group/member-counts.ts";
 import { type InletEnvironment, openGuestInlet } from "./guest-inlet.ts";
@@ -31,20 +32,28 @@ export function createGuestTelemetry(options: GuestTelemetryOptions): GuestTelem
   const routes = createGuestRoutes(options);
   const members = createMemberCounts(clock);
   const ids = createRandomIds();
+  const calls = createCallInlets({ ...options, routes, ids });
   const environment: InletEnvironment = {
     ...options,
     ...limits,
     routes,
     members,
+    calls,
     turns: createTurnQueue(clock),
     newSpanId: () => ids.generateSpanId(),
     logger: options.stderrLogger,
   };
+  const recordEdgeSpans = createEdgeSpans(environment);
   return {
     bytesPerSecond: limits.bytesPerSecond,
     routes,
     members,
     open: (source) => openGuestInlet(environment, source),
-    recordEdgeSpans: createEdgeSpans(environment),
+    calls,
+    recordEdgeSpans(vm, spans) {
+      const isRecorded = recordEdgeSpans(vm, spans);
+      if (isRecorded) calls.announceEdgeSpans(vm.vmId, spans);
+      return isRecorded;
+    },
   };
 }

@@ -26,6 +26,8 @@ groups:
             - { id: floating, value: floating, brief: "Floating addresses.", stability: development }
             - { id: udp, value: udp, brief: "Published UDP ports.", stability: development }
             - { id: checker, value: checker, brief: "Health checks, for all guests of the node.", stability: development }
+            - { id: reader, value: reader, brief: "Reads the calls of all guests of the node.", stability: development }
+            - { id: capture, value: capture, brief: "Copies the packets of one network for the reader.", stability: development }
             - { id: wireguard, value: wireguard, brief: "Encryption between nodes, if the kernel has no WireGuard.", stability: development }
       - id: blixard.network.dns.result
         stability: development

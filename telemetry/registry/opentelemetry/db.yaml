@@ -2,42 +2,48 @@ groups:
   - id: registry.db
     type: attribute_group
     display_name: Database attributes
-    brief: A call to the store.
+    brief: A call to the store, or of a guest to a database.
     attributes:
       - id: db.system.name
         type: string
         stability: stable
-        brief: The database, which is `etcd`.
-        examples: ["etcd"]
+        brief: The kind of database. The store is `etcd`.
+        examples: ["etcd", "postgresql", "mysql", "mariadb", "redis"]
       - id: db.operation.name
         stability: stable
-        brief: Operation on the store.
-        type:
-          members:
-            - { id: range, value: range, brief: "`range`.", stability: development }
-            - { id: put, value: put, brief: "`put`.", stability: development }
-            - { id: delete_range, value: delete_range, brief: "`delete_range`.", stability: development }
-            - { id: txn, value: txn, brief: "`txn`.", stability: development }
-            - { id: compact, value: compact, brief: "`compact`.", stability: development }
-            - { id: watch, value: watch, brief: "`watch`.", stability: development }
-            - { id: lease_grant, value: lease_grant, brief: "`lease_grant`.", stability: development }
-            - { id: lease_revoke, value: lease_revoke, brief: "`lease_revoke`.", stability: development }
-            - { id: lease_keep_alive, value: lease_keep_alive, brief: "`lease_keep_alive`.", stability: development }
-            - { id: lease_time_to_live, value: lease_time_to_live, brief: "`lease_time_to_live`.", stability: development }
-            - { id: status, value: status, brief: "`status`.", stability: development }
-            - { id: member_list, value: member_list, brief: "`member_list`.", stability: development }
-            - { id: defragment, value: defragment, brief: "`defragment`.", stability: development }
-            - { id: alarm, value: alarm, brief: "`alarm`.", stability: development }
+        type: string
+        brief: Operation on the store, first word of a statement, or command of Redis.
+        examples: ["txn", "SELECT", "HGETALL"]
       - id: db.collection.name
         type: string
         stability: stable
-        brief: Kind of the records.
+        brief: Kind of the records, or first table of a statement.
         examples: ["vms", "assign"]
       - id: db.response.status_code
         type: string
         stability: stable
-        brief: Name of the status code of a call that failed.
-        examples: ["UNAVAILABLE"]
+        brief: Status code of a call that failed.
+        examples: ["UNAVAILABLE", "23505"]
+      - id: db.namespace
+        type: string
+        stability: stable
+        brief: Name of the database, or its number in Redis.
+        examples: ["shop"]
+      - id: db.query.text
+        type: string
+        stability: stable
+        brief: Shape of a statement, without its literals and parameters.
+        examples: ["SELECT * FROM customers WHERE id = ?"]
+      - id: db.query.summary
+        type: string
+        stability: stable
+        brief: Operation and table of a statement.
+        examples: ["SELECT customers"]
+      - id: db.response.returned_rows
+        type: int
+        stability: development
+        brief: Number of rows in the answer.
+        examples: [20]
       - id: db.operation.batch.size
         type: int
         stability: stable
@@ -49,12 +55,13 @@ groups:
     metric_name: db.client.operation.duration
     stability: stable
     brief: Duration of database client operations.
+    note: Those with a callee are calls of guests. They are sent with the guest's resource, over OTLP only.
     instrument: histogram
     unit: s
     annotations:
       blixard:
         buckets: [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10]
-        omits: { db.namespace: etcd has one space of keys }
+        omits: { db.namespace: "etcd has one space of keys, and guests may have many databases" }
     attributes:
       - { ref: db.system.name, requirement_level: required }
       - { ref: db.operation.name, requirement_level: required }
@@ -62,18 +69,20 @@ groups:
       - ref: db.response.status_code
       - ref: server.address
       - ref: server.port
+      - ref: db.query.summary
+      - ref: db.query.text
+      - ref: blixard.call.callee
       - { ref: error.type, requirement_level: { conditionally_required: if it failed } }
 
   - id: span.db.client
     type: span
     span_kind: client
     stability: stable
-    brief: A call to the store.
+    brief: A call to the store, or of a guest to a database.
     note: The span's name is the operation and the collection.
     annotations:
       blixard:
         span_name: db.client
-        omits: { db.namespace: etcd has one space of keys }
     attributes:
       - { ref: db.system.name, requirement_level: required }
       - { ref: db.operation.name, requirement_level: required }
@@ -82,6 +91,12 @@ groups:
       - ref: db.operation.batch.size
       - ref: server.address
       - ref: server.port
+      - ref: db.namespace
+      - ref: db.query.summary
+      - ref: db.query.text
+      - ref: db.response.returned_rows
+      - ref: blixard.call.callee
+      - ref: blixard.call.parent
       - ref: blixard.store.revision
       - ref: blixard.store.succeeded
       - ref: blixard.store.operation_count

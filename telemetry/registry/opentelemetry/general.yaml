@@ -100,6 +100,11 @@ groups:
         stability: stable
         brief: Port of the peer.
         examples: [50912]
+      - id: network.protocol.name
+        type: string
+        stability: stable
+        brief: Protocol of a call, unless it is HTTP.
+        examples: ["fastcgi", "tls", "tcp"]
       - id: network.protocol.version
         type: string
         stability: stable
@@ -128,6 +133,16 @@ groups:
         stability: stable
         brief: Path of the URL.
         examples: ["/cart"]
+      - id: url.template
+        type: string
+        stability: development
+        brief: Path of the URL, with placeholders for numbers and IDs.
+        examples: ["/customers/{id}"]
+      - id: url.full
+        type: string
+        stability: stable
+        brief: The URL, without its query and without what looks like a token.
+        examples: ["http://api:8000/customers/7"]
       - id: url.scheme
         type: string
         stability: stable

@@ -43,6 +43,26 @@ groups:
       - { ref: error.type, requirement_level: { conditionally_required: if it failed } }
       - { ref: server.address, requirement_level: opt_in }
       - { ref: server.port, requirement_level: opt_in }
+      - ref: blixard.call.caller
+
+  - id: metric.rpc.client.call.duration
+    type: metric
+    metric_name: rpc.client.call.duration
+    stability: stable
+    brief: Measures the duration of an outgoing Remote Procedure Call (RPC).
+    note: The node reads them from a guest's traffic, and sends them with the guest's resource, over OTLP only.
+    instrument: histogram
+    unit: s
+    annotations:
+      blixard: { buckets: [0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 5, 7.5, 10] }
+    attributes:
+      - { ref: rpc.system.name, requirement_level: required }
+      - { ref: rpc.method, requirement_level: required }
+      - { ref: blixard.call.callee, requirement_level: required }
+      - ref: rpc.status_code
+      - ref: server.address
+      - ref: server.port
+      - { ref: error.type, requirement_level: { conditionally_required: if it failed } }
 
   - id: span.rpc.call.server
     type: span
@@ -69,6 +89,8 @@ groups:
       - ref: blixard.vm.name
       - ref: blixard.project.name
       - ref: blixard.image.name
+      - ref: blixard.call.caller
+      - ref: blixard.call.omitted
       - ref: blixard.error.code
       - { ref: error.type, requirement_level: { conditionally_required: if it failed } }
 
@@ -91,6 +113,8 @@ groups:
       - ref: network.peer.address
       - ref: network.peer.port
       - ref: network.transport
+      - ref: blixard.call.callee
+      - ref: blixard.call.parent
       - ref: blixard.operation.id
       - ref: blixard.error.code
       - { ref: error.type, requirement_level: { conditionally_required: if it failed } }

@@ -17,7 +17,7 @@ import {
 import { dbClient } from "#gen/telemetry/spans.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
-import type { ActiveSpan, AttributesOf, HistogramCell, Metrics, Telemetry } from "#telemetry/port.ts";
+import type { ActiveSpan, HistogramCell, Metrics, Telemetry } from "#telemetry/port.ts";
 import { statusNameOf } from "./call-failure.ts";
 import { endpointAddress, type EtcdEndpoint } from "./endpoint.ts";
 import { collectionOf } from "../../kv/keys.ts";
@@ -30,10 +30,8 @@ export interface InstrumentationOptions {
   readonly endpoint?: () => EtcdEndpoint;
 }
 
-type Operation = AttributesOf<typeof dbClient>["db.operation.name"];
-
 interface Call {
-  readonly operation: Operation;
+  readonly operation: string;
   /** Undefined for operations without a key (leases). */
   readonly collection?: string;
   readonly operationCount?: number;

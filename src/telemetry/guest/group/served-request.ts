@@ -5,7 +5,17 @@ import { type WireReader, wireTypes } from "../../otlp/encode/wire-reader.ts";
 
 export type ServedRequest = Partial<
   Record<
-    "method" | "route" | "path" | "status" | "error" | "userAgent" | "rpcName" | "rpcService" | "rpcStatus",
+    | "method"
+    | "route"
+    | "path"
+    | "status"
+    | "error"
+    | "userAgent"
+    | "rpcName"
+    | "rpcService"
+    | "rpcStatus"
+    | "caller"
+    | "database",
     string
   >
 >;
@@ -26,6 +36,9 @@ const facts = new Map<string, keyof ServedRequest>([
   ["rpc.status_code", "rpcStatus"],
   ["rpc.response.status_code", "rpcStatus"],
   ["rpc.grpc.status_code", "rpcStatus"],
+  ["blixard.call.caller", "caller"],
+  ["db.system.name", "database"],
+  ["db.system", "database"],
 ]);
 
 /** SDKs allow this many by default. */
