@@ -30,6 +30,7 @@ import type {
   GetCardinalityResponse,
 } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import type { ImageStore } from "#image/image-store.ts";
+import type { CallHistory } from "#model/calls/call-query.ts";
 import type { MemberReport } from "#model/cluster/consensus.ts";
 import type { Testimony } from "#model/cluster/judge-silence.ts";
 import type { KernelProbe } from "#peer/kernel-probe.ts";
@@ -54,6 +55,7 @@ import type { TrustMaterial } from "#trust/trust-material.ts";
 export interface NodePorts extends MachinePorts {
   readonly guests: Guests;
   readonly usage: UsageReader;
+  readonly calls: CallHistory;
   readonly memberCounts: Pick<MemberCounts, "read" | "recall">;
   readonly localPlane: Pick<
     NetworkPlane,

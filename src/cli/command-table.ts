@@ -119,6 +119,7 @@ export const commandTable: CommandTable = {
   "template get": async () => (await import("./commands/template/manage.ts")).templateGet,
   "template delete": async () => (await import("./commands/template/manage.ts")).templateDelete,
 
+  calls: async () => (await import("./commands/calls.ts")).calls,
   "trace list": async () => (await import("./commands/trace.ts")).traceList,
   "trace get": async () => (await import("./commands/trace.ts")).traceGet,
   "trash list": async () => (await import("./commands/trash.ts")).trashList,

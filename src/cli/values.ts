@@ -2,6 +2,7 @@
 import { parseDuration, parseSize, type SizeSteps } from "#base/quantity.ts";
 import { splitPair } from "#model/names.ts";
 import { type Mistake, mistakeOfName, mistakeOfVariable } from "#model/vm/variable-mistakes.ts";
+import { parseTypedTime, TIME_EXAMPLES, type TypedTime } from "#view/typed-time.ts";
 import { converted, repeatedByKey } from "./command.ts";
 import { usageError } from "./usage-error.ts";
 
@@ -12,12 +13,10 @@ export function durationMs(text: string): number {
 }
 
 /** Accepts an age or a time. */
-export function pointInTime(text: string): (nowMs: number) => number {
-  const ageMs = parseDuration(text);
-  if (ageMs !== undefined) return (nowMs) => nowMs - ageMs;
-  const timeMs = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : Number.NaN;
-  if (!Number.isNaN(timeMs)) return () => timeMs;
-  return usageError(`"${text}" is neither a duration nor a time`, "Write it as 10m, 2h or 2027-01-31T14:00Z.");
+export function typedTime(text: string): TypedTime {
+  return (
+    parseTypedTime(text) ?? usageError(`"${text}" is neither a duration nor a time`, `Write it as ${TIME_EXAMPLES}.`)
+  );
 }
 
 export function sizeBytes(text: string, steps?: SizeSteps): number {

@@ -225,7 +225,7 @@ export const historyKeys = {
   limit: withDefault(
     size({ minimumBytes: 16 * MEBIBYTE, maximumBytes: 64 * 1024 * MEBIBYTE }),
     history.bytes,
-    "Maximum size of this node's traces and charts. The project that has most gives way, and failed and slow traces go last.",
+    "Maximum size of this node's traces, charts and counts of calls. The project that has most gives way, and failed and slow traces go last.",
   ),
   trace_retention: withDefault(
     duration({ minimumMs: 86_400_000, maximumMs: 90 * 86_400_000 }),

@@ -30,7 +30,7 @@ export interface NodeEnvironment extends NodeIdentity {
 /** The parts that start after telemetry get this environment. */
 export interface StartEnvironment extends NodeEnvironment, Pick<TelemetryRuntime, "tasks" | "logger"> {
   readonly telemetry: TelemetryRuntime;
-  readonly history: Pick<History, "traces" | "charts">;
+  readonly history: Pick<History, "traces" | "charts" | "calls">;
   readonly metricsEndpoint: MetricsEndpoint | undefined;
   /** Returns whether the file system of the data directory is full. */
   readonly isDiskFull: () => boolean;

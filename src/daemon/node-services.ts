@@ -44,6 +44,7 @@ export function createNodeServices(
     clock,
     tasks: telemetry.tasks,
     traces: { ...history.traces, ingest: telemetry.recorder.ingest },
+    calls: history.calls,
     logLevel: telemetry,
     ...inspectTelemetry(node.doctor, cardinality),
   };

@@ -13,6 +13,8 @@ import { BlixardError } from "#base/errors.ts";
 import { createQueue } from "#base/slots.ts";
 import { createTurns, flatMapInTurns } from "#base/turns.ts";
 import { withDeadline, unlessAborted } from "#base/waiting.ts";
+import type { CallKeeper } from "#model/calls/call-counts.ts";
+import type { CallHistory } from "#model/calls/call-query.ts";
 import type { KeptSpan, TraceHistory } from "#model/telemetry/trace-history.ts";
 import type { TraceScope } from "#model/telemetry/trace-search.ts";
 import { ownerAttributes, vmAttributes } from "#model/telemetry/vm-attributes.ts";
@@ -30,6 +32,7 @@ export interface History {
   readonly spans: SpanKeeper;
   readonly traces: TraceHistory;
   readonly charts: Charts;
+  readonly calls: CallKeeper & CallHistory;
   /** From now on, it writes every second. Without this, it writes only before a read, or when much is waiting. */
   start(): void;
   /** Writes what is waiting. */
@@ -59,7 +62,7 @@ export function createHistory({ link, limitBytes, clock, telemetry }: HistoryOpt
 
   function onReport(report: HistoryReport): void {
     signals.onReport(report);
-    const hint = "Free some space. The node keeps no new traces and charts until then.";
+    const hint = "Free some space. The node keeps no new traces, charts and counts of calls until then.";
     problem = report.isDiskFull
       ? { error: new BlixardError("DISK_FULL", "the disk is almost full", { hint }) }
       : undefined;
@@ -110,6 +113,10 @@ export function createHistory({ link, limitBytes, clock, telemetry }: HistoryOpt
         // The same call has the current figures, which need no history. The task that writes reports the problem.
         return read("charts", () => link.call("readChart", [name, historyMs])).catch(() => []);
       },
+    },
+    calls: {
+      add: queue.addCalls,
+      read: (query) => read([query.project], () => link.call("readCalls", [query])),
     },
     start: () => flushing.start(FLUSH_INTERVAL_MS),
     flush: queue.flush,

@@ -1,11 +1,13 @@
-/** Collects spans and points, and hands them to the files together. It never blocks: what does not fit is dropped. */
+/** Collects spans, points and counts of calls, and hands them to the files together. It never blocks: what does not fit is dropped. */
 import type { Clock } from "#base/clock.ts";
 import { addCount } from "#base/maps.ts";
 import { isWithinShare } from "#base/shares.ts";
+import { type CallBatch, seriesIn } from "#model/calls/call-counts.ts";
 import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 import { spanEncoding } from "#telemetry/otlp/encode/encode-spans.ts";
 import { RequestQueue } from "#telemetry/otlp/request-queue.ts";
 import { holderOfProject, type SpanKeeper, type TracePart } from "#telemetry/span-keeper.ts";
+import { createCallQueue } from "./calls/call-queue.ts";
 import type { SeriesPoint } from "./chart-file.ts";
 import type { HistoryReport, LossReason } from "./history-files.ts";
 import type { HistoryLink } from "./history-link.ts";
@@ -21,6 +23,7 @@ export interface WriteQueueOptions {
 
 export interface WriteQueue extends SpanKeeper {
   addPoint(point: SeriesPoint): void;
+  addCalls(batch: CallBatch): void;
   isEmpty(): boolean;
   /** Resolves when the files have answered. It never rejects. */
   flush(): Promise<void>;
@@ -35,6 +38,7 @@ export function createWriteQueue({ link, clock, onReport, onFailure, onLost }: W
   const ownSpans: { readonly span: RecordedSpan; readonly part: TracePart }[] = [];
   const batches: SpanBatch[] = [];
   const points: SeriesPoint[] = [];
+  const calls = createCallQueue();
   /** These include what the files have not answered yet. */
   const waiting = { bytes: 0, points: 0, bytesOfHolder: new Map<string, number>() };
   let unsentBytes = 0;
@@ -69,19 +73,24 @@ export function createWriteQueue({ link, clock, onReport, onFailure, onLost }: W
     encodeOwnSpans();
     const [sent, sentPoints] = [batches.splice(0), points.splice(0)];
     const sizes = sent.map(({ holder, request }) => ({ holder, bytes: request.bytes.length }));
+    const sentCalls = calls.take();
+    let hasCalls = false;
     unsentBytes = 0;
     try {
       const moved = sent.map(({ request }) => request.bytes.buffer as ArrayBuffer);
-      onReport(await link.call("write", [sent, sentPoints], moved));
+      const report = await link.call("write", [sent, sentPoints, sentCalls.batches], moved);
+      hasCalls = !report.lacksCalls;
+      onReport(report);
     } catch (error) {
       onLost("not_written", {
         spans: sent.reduce((sum, { request }) => sum + request.items, 0),
-        points: sentPoints.length,
+        points: sentPoints.length + seriesIn(sentCalls.batches),
       });
       onFailure(error);
     } finally {
       for (const { holder, bytes } of sizes) count(holder, -bytes);
       waiting.points -= sentPoints.length;
+      sentCalls.settle(hasCalls);
     }
   }
 
@@ -111,7 +120,10 @@ export function createWriteQueue({ link, clock, onReport, onFailure, onLost }: W
       points.push(point);
       flushIfEnough();
     },
-    isEmpty: () => ownSpans.length + batches.length + points.length === 0,
+    addCalls(batch) {
+      if (!calls.add(batch)) onLost("queue_full", { spans: 0, points: batch.counted.length });
+    },
+    isEmpty: () => ownSpans.length + batches.length + points.length === 0 && calls.isEmpty(),
     flush,
   };
 }

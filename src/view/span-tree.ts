@@ -5,6 +5,10 @@ export type Timed = Pick<Span, "startTimeUnixNano" | "endTimeUnixNano">;
 type Shown = Pick<Span, "spanId" | "parentSpanId" | "name" | "service" | "error" | "statusMessage">;
 
 export interface WaterfallSpan extends Shown, Timed {
+  /** In a trace of calls, this service stands before the name. It is empty for the edge. */
+  readonly party?: string | undefined;
+  /** It may belong to another parent. */
+  readonly doubt?: "guessed" | "meanwhile" | undefined;
   /** Additional lines below the span. */
   readonly notes: readonly string[];
 }

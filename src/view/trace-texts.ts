@@ -1,8 +1,15 @@
 /** A trace as people read it, in the terminal and in the browser. */
-import type { AttributeValue, GetTraceResponse, Span, SpanEvent } from "#gen/api/blixard/v1/telemetry_pb.ts";
-import { nameOfRequest } from "#model/telemetry/request-name.ts";
+import {
+  type AttributeValue,
+  type GetTraceResponse,
+  type Span,
+  type SpanEvent,
+  SpanKind,
+} from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { nameOfRequest, nameOfServedRequest } from "#model/telemetry/request-name.ts";
 import { CUT_MARK } from "#model/telemetry/recorded-span.ts";
 import { waitReasons } from "#model/telemetry/vm-wait.ts";
+import { hasCalls, type ShownCall, showCalls } from "./call-spans.ts";
 import { countText } from "./counts.ts";
 import type { Timed, WaterfallSpan } from "./span-tree.ts";
 import { shortDuration } from "./time.ts";
@@ -24,13 +31,17 @@ export function toWaterfallSpans(spans: readonly Span[], withAttributes: boolean
   const vms = new Map(spans.map((span) => [span.spanId, textOf(span, "blixard.vm.name")]));
   const hasSeveralVms = new Set(vms.values().filter(Boolean)).size > 1;
   const mentioned = new Set<string>();
-  return spans.map((span) => {
+  const isOfCalls = hasCalls(spans);
+  const shown = isOfCalls ? showCalls(spans, withAttributes) : spans.map((span): ShownCall => ({ span, notes: [] }));
+  return shown.map(({ span, notes, ...call }) => {
     const links = span.links.filter(({ relation, traceId }) => relation !== "origin" || !mentioned.has(traceId));
     for (const { traceId } of links) mentioned.add(traceId);
     const service = (hasSeveralNodes && span.nodeId) || span.stackService || span.service;
     const vm = vms.get(span.spanId);
-    const name = hasSeveralVms && vm && vm !== vms.get(span.parentSpanId) ? `${nameOf(span)} (${vm})` : nameOf(span);
-    return toWaterfallSpan({ ...span, name, links, service }, withAttributes);
+    const namesVm = !isOfCalls && hasSeveralVms && vm && vm !== vms.get(span.parentSpanId);
+    const name = namesVm ? `${nameOf(span)} (${vm})` : nameOf(span);
+    const plain = toWaterfallSpan({ ...span, name, links, service }, withAttributes);
+    return { ...plain, ...call, notes: [...notes, ...plain.notes] };
   });
 }
 
@@ -108,6 +119,8 @@ export function shortName(name: string): string {
 function nameOf(span: Span): string {
   const { name, attributes } = span;
   if (!span.guest && "blixard.edge.request.result" in attributes) return nameOfRequest(name, textOf(span, "url.path"));
+  if (span.guest && span.kind === SpanKind.SERVER)
+    return nameOfServedRequest(name, textOf(span, "url.path") || textOf(span, "http.target"));
   const given = attributes["blixard.vm.wait_reason"]?.value.value;
   const text = Object.entries(waitReasons).find(([reason]) => reason === given)?.[1];
   return text === undefined ? name : `${name} ${text}`;

@@ -82,6 +82,7 @@ const table = new Map<string, Requests | typeof DENIED>([
   ...withNames("UsageService", "GetNodeUsage ListNodeUsage", DENIED),
   ["UsageService/GetVmUsage", aboutVm()],
   ["UsageService/GetServiceTraffic", ({ objects }) => [{ service: objects.get("service") }]],
+  ["UsageService/ListCalls", ({ vm }) => [{}, { name: `vm/${vm}` }]],
   ["UsageService/ListVmUsage", ({ vm }) => [{}, { vmIds: [vm] }]],
   ["GuestService/RunCommand", aboutVm({ command: { arguments: ["true"] } })],
   ["GuestService/SignalCommand", aboutVm({ commandId: "1", signal: "SIGINT" })],

@@ -71,6 +71,7 @@ import { createJobRepository } from "#store/repositories/job-repository.ts";
 import { createVolumeRepository } from "#store/repositories/volume-repository.ts";
 import type { Doctor } from "#telemetry/doctor/doctor.ts";
 import { createKeyCustody } from "#control/secret/key-custody.ts";
+import { noCallHistory } from "./memory-history.ts";
 import { leadApplies, type LeadingApplies } from "./lead-applies.ts";
 import { type BackupFixtureOptions, backupServices } from "./no-backups.ts";
 import { type NotifierFixtureOptions, notifierRequests } from "./no-receivers.ts";
@@ -419,6 +420,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
     guests: options.guests ?? noGuests,
     usage: options.usage ?? noUsage,
     memberCounts: noMemberCounts,
+    calls: noCallHistory,
     nodeClient: options.nodeClient ?? noNodes,
     planes: options.planes ?? noPlane,
     localPlane: noPlane,

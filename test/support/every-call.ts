@@ -96,7 +96,7 @@ export function linesFor({ cache }: Pick<ApiFixture, "cache">): readonly Line[] 
     ...calls("GetCardinality DiagnoseTelemetry GetLogLevel"),
     ...calls("GetVmUsage GetServiceTraffic GetNodeUsage", { service: "web", history: aMinute }),
     ...calls("ListNodeUsage GetNode ListNodes GetDrain GetClusterStatus GetAuthorities"),
-    ...calls("SearchTraces RecordSpans ListVmUsage DiagnoseNode ListReusableFiles DeleteLogs", {}, EMPTY),
+    ...calls("SearchTraces ListCalls RecordSpans ListVmUsage DiagnoseNode ListReusableFiles DeleteLogs", {}, EMPTY),
     ...calls("ReadVmLog ListVmSnapshots", {}, "NETWORK_UNAVAILABLE"),
     ...calls("RunCommand", { command: { arguments: command } }, "VM_NOT_ON_NODE"),
     ...calls("ReadFiles", { path: "/etc" }, "VM_NOT_ON_NODE"),

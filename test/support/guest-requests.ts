@@ -25,6 +25,8 @@ export interface GuestSpanOptions {
   readonly durationMs?: number;
   readonly attributes?: Texts;
   readonly hasError?: boolean;
+  /** Default: it is the span of a server. */
+  readonly isClient?: boolean;
 }
 
 export function aGuestSpan(options: GuestSpanOptions = {}): Span {
@@ -36,7 +38,7 @@ export function aGuestSpan(options: GuestSpanOptions = {}): Span {
     spanId: idOf(options.spanId, 8),
     parentSpanId: idOf(options.parentSpanId, 0),
     name,
-    kind: 2,
+    kind: options.isClient === true ? 3 : 2,
     startTimeUnixNano: nanoOf(startTimeMs),
     endTimeUnixNano: nanoOf(startTimeMs + durationMs),
     attributes: keyValues(attributes),

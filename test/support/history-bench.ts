@@ -18,7 +18,7 @@ import { readSpans } from "./memory-history.ts";
 import { createMemoryTelemetry } from "./memory-telemetry.ts";
 
 export const ANY_TRACE: TraceQuery = {
-  ...{ projects: undefined, vmId: "", group: "", route: "", text: "", minimumDurationMs: 0 },
+  ...{ projects: undefined, vmId: "", group: "", route: "", text: "", attributes: {}, minimumDurationMs: 0 },
   ...{ onlyFailed: false, withChecks: false, withoutGuests: false, withoutNodes: false, order: "newest", limit: 200 },
 };
 export const FAILED = { "http.response.status_code": "500" };

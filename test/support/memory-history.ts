@@ -1,8 +1,10 @@
 /** The same history without files and without a thread, for the simulator and for tests. */
+import type { CallHistory } from "#model/calls/call-query.ts";
 import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 import type { Charts } from "#model/usage.ts";
 import type { TelemetryRuntime } from "#telemetry/create-telemetry.ts";
 import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
+import { readCalls } from "#history/calls/read-calls.ts";
 import { type HistoryLimits, openHistoryFiles } from "#history/history-files.ts";
 import { memoryFolder } from "#history/history-folder.ts";
 import { linkDirectly } from "#history/history-link.ts";
@@ -31,5 +33,7 @@ export async function readSpans(
   const { spans } = await traces.read(traceId, { guests, withCopies: true });
   return spans.map(({ span }) => span).sort((one, other) => Number(one.startUnixNano - other.startUnixNano));
 }
+
+export const noCallHistory: CallHistory = { read: async (query) => readCalls(undefined, query, () => false) };
 
 export const noCharts: Charts = { add: () => undefined, read: async () => [] };

@@ -25,6 +25,7 @@ import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
 import { createCheckedKeys } from "#trust/checked-keys.ts";
 import { parseServerAddress } from "#base/url-parts.ts";
 import { clientTlsOptions } from "#trust/tls-options.ts";
+import { noCallHistory } from "./memory-history.ts";
 import {
   type ApiFixture,
   type ApiFixtureOptions,
@@ -180,6 +181,7 @@ export async function startProjects(context: TestContext, options: ApiFixtureOpt
           guests: noGuests,
           usage: noUsage,
           memberCounts: noMemberCounts,
+          calls: noCallHistory,
           localPlane: noPlane,
           readMemberHealth: () => [],
           peerRights: noPeerRights,

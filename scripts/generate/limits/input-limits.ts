@@ -23,6 +23,8 @@ import { silenceLimits } from "#control/problems/silences.ts";
 import { MAXIMUM_TOKENS } from "#control/vm/user-data.ts";
 import { KEPT_AT_EACH_END, TRASH_MS } from "#disks/rules/disk-set.ts";
 import { MAXIMUM_SNAPSHOTS } from "#disks/rules/vm-snapshot.ts";
+import { MAXIMUM_SERIES_OF_STEP } from "#history/calls/call-file.ts";
+import { callQueryLimits, callResolutions } from "#model/calls/call-query.ts";
 import { answerLimits } from "#history/traces/read-trace.ts";
 import { MAXIMUM_SERVICES } from "#model/stack.ts";
 import { longestUsage } from "#model/usage.ts";
@@ -269,6 +271,10 @@ export const inputLimits: readonly Table[] = [
       [
         "history of traces, and of charts",
         figures`${setting("history.trace_retention", duration)}; ${duration(longestUsage.keptMs)}`,
+      ],
+      [
+        "history of the counts of calls",
+        figures`steps of a minute for ${duration(callResolutions[1]?.keptMs ?? 0)}, and longer ones for ${duration(callQueryLimits.periodMs)}; ${MAXIMUM_SERIES_OF_STEP} endpoints and statements of a project in each, and the rest as one sum`,
       ],
       [
         "what one node returns of a trace",

@@ -127,7 +127,7 @@ export const sharedLimits: readonly Table[] = [
         test("src/telemetry/recorder/recorder"),
       ],
       [
-        "the history of traces and charts",
+        "the history of traces, charts and calls",
         setting("history.limit", size),
         LARGEST_GIVES_WAY,
         "their calls, like a project",

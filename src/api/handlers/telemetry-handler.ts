@@ -26,7 +26,7 @@ import { callerOf, principalOf, requestOf } from "../call/call.ts";
 import type { NodePorts, ServerPorts } from "../ports.ts";
 import { createLogLevelHandler } from "./log-level-handler.ts";
 import { createProjectAges } from "./trace/earlier-projects.ts";
-import { gatherList, gatherTrace, joinHalves } from "./trace/gather-traces.ts";
+import { gatherTrace, joinHalves, searchList } from "./trace/gather-traces.ts";
 import { createStackNames } from "./trace/stack-names.ts";
 import { visibleSpans } from "./trace/visible-spans.ts";
 
@@ -101,11 +101,20 @@ export function createTelemetryHandler(ports: ServerPorts): ServiceImpl<typeof T
       minimumDuration,
       limit,
     } = request;
-    const { textLength, maximumResults, defaultResults } = traceSearchLimits;
+    const { textLength, attributeLength, maximumResults, defaultResults } = traceSearchLimits;
     if (text.length > textLength)
       throw invalid("text", "the text is too long", `Use at most ${textLength} characters.`);
     if (limit > maximumResults)
       throw invalid("limit", `${limit} traces are too many`, `Use at most ${maximumResults}.`);
+    const attributes = Object.entries(request.attributes);
+    if (attributes.length > traceSearchLimits.attributes)
+      throw invalid("attributes", "there are too many attributes", `Use at most ${traceSearchLimits.attributes}.`);
+    if (attributes.some(([key, value]) => key === "" || key.length + value.length > attributeLength))
+      throw invalid(
+        "attributes",
+        "an attribute is not valid",
+        `Give it a name, and at most ${attributeLength} characters.`,
+      );
     if (!Object.values(TraceOrder).some((known) => known === order))
       throw invalid("order", "the order is unknown", "Use one that `TraceOrder` lists.");
     return {
@@ -118,6 +127,7 @@ export function createTelemetryHandler(ports: ServerPorts): ServiceImpl<typeof T
       projects: request.allProjects ? visibleProjects(principal) : [project],
       vmId: vm === "" ? "" : findVm(cache.snapshot(), vm, project).intent.id,
       text,
+      attributes: request.attributes,
       onlyFailed,
       withoutGuests,
       withoutNodes,
@@ -164,20 +174,20 @@ export function createTelemetryHandler(ports: ServerPorts): ServiceImpl<typeof T
       // Spans of guests have no say in what else the caller sees.
       const spans = [...visibleSpans(ofNodes, principal, projectOfVm), ...ofGuests.filter((span) => fitting.has(span))];
       if (spans.length === 0) throw unknownTrace(traceId, silentNodes);
-      const { ofSpan } = createStackNames(cache.snapshot());
+      const { ofSpan, partiesOf } = createStackNames(cache.snapshot());
       const excess = ofGuests.length - MAXIMUM_GUEST_SPANS;
       return {
         traceId,
         logTraceId: trace.pair?.application.traceId ?? traceId,
         spans: spans
-          .map((span) => ({ ...span, stackService: ofSpan(span) }))
+          .map((span) => ({ ...span, stackService: ofSpan(span), ...partiesOf(span) }))
           .toSorted((left, right) => Number(left.startTimeUnixNano - right.startTimeUnixNano)),
         droppedSpans: BigInt(trace.droppedSpans + Math.max(0, excess)),
         silentNodes,
       };
     },
     async searchTraces(request, { signal, values }) {
-      const { traces, silentNodes, isPartial } = await gatherList(ports, queryOf(request, principalOf(values)), signal);
+      const { traces, silentNodes, isPartial } = await searchList(ports, queryOf(request, principalOf(values)), signal);
       const { ofTrace } = createStackNames(cache.snapshot());
       return {
         traces: traces.map((trace) =>

@@ -31,12 +31,14 @@ import {
   type VmUsage,
 } from "#model/usage.ts";
 import { findVm } from "#store/cache/find.ts";
+import { callQueryMapping, foundCallsMapping } from "#wire/call-message.ts";
 import { durationToMessage, timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { mapModel } from "#wire/mapping.ts";
 import { createTrafficSum, trafficToMessage } from "#wire/traffic-message.ts";
 import { principalOf } from "../call/call.ts";
 import type { NodePorts, ServerPorts } from "../ports.ts";
 import { askNodes, localClient, NODE_TIMEOUT_MS } from "./ask-nodes.ts";
+import { listCalls } from "./call/list-calls.ts";
 import { readLocalMembers } from "./group/read-members.ts";
 import { measureLocalDisks } from "./disks/measure-disks.ts";
 
@@ -76,6 +78,7 @@ export function createNodeUsageHandler(ports: NodePorts): ServiceImpl<typeof Nod
     async getServiceTraffic(request) {
       return trafficToMessage(await localPlane.readTraffic(request.service, parseHistoryMs(request)));
     },
+    readCalls: async (request) => foundCallsMapping.toWire(await ports.calls.read(callQueryMapping.fromWire(request))),
     measureDisks: ({ vmIds }) => measureLocalDisks(ports, vmIds),
     readMembers: (request) => readLocalMembers(ports, request),
     async getNodeUsage(request) {
@@ -158,6 +161,7 @@ export function createUsageHandler(ports: ServerPorts): ServiceImpl<typeof Usage
       });
       return { ...sum.toMessage(), silentNodeIds };
     },
+    listCalls: (request, { signal }) => listCalls(ports, request, signal),
     async getNodeUsage(request, { signal }) {
       parseHistoryMs(request);
       const options = { signal, timeoutMs: NODE_TIMEOUT_MS };

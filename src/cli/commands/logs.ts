@@ -8,8 +8,9 @@ import { choiceOption, defineCommand, flag, option, textOption } from "../comman
 import { entryLines } from "../log/entry-lines.ts";
 import { createPageReader, parseTail } from "../log/read-log.ts";
 import { nodeOptions } from "../node-options.ts";
+import { periodOptions, readPeriod } from "../period-options.ts";
 import { usageError } from "../usage-error.ts";
-import { pointInTime, wholeNumber } from "../values.ts";
+import { wholeNumber } from "../values.ts";
 
 export const logs = defineCommand({
   summary: "Prints the logs of a group, a job, a service or a VM.",
@@ -25,8 +26,7 @@ export const logs = defineCommand({
   options: {
     follow: flag("Keep printing new lines until Ctrl-C, also those of new VMs.", { short: "f" }),
     tail: option("LINES", "Print only the last lines that match.", parseTail, { short: "n" }),
-    since: option("TIME", "Print only lines since this time: an age such as 10m, or 2027-01-31T14:00Z.", pointInTime),
-    until: option("TIME", "Print only lines up to this time, which is written as for --since.", pointInTime),
+    ...periodOptions("Print only lines"),
     search: textOption("TEXT", "Print only lines that contain this text, in upper or lower case.", { short: "s" }),
     severity: choiceOption(logSeverities, "Print only lines of at least this severity.", { placeholder: "LEVEL" }),
     trace: textOption("ID", "Print only the lines of this trace."),
@@ -50,9 +50,8 @@ export const logs = defineCommand({
     if (version !== undefined && run !== undefined) usageError("--version and --run exclude each other");
     if (only !== undefined && options.kernel) usageError("--only and --kernel exclude each other");
     if (options.until !== undefined && follow) usageError("--until and --follow exclude each other");
-    const [sinceMs, untilMs] = [options.since?.(io.now()), options.until?.(io.now())];
-    if ((untilMs ?? Infinity) < (sinceMs ?? -Infinity))
-      usageError("--until is before --since", "Durations count back from now, as in --since 1h --until 30m.");
+    if (options.at !== undefined && follow) usageError("--at and --follow exclude each other");
+    const { startMs: sinceMs, endMs: untilMs } = readPeriod(options, io.now());
     const readPage = createPageReader(context, run === undefined ? name : nameOfJob(name), follow, {
       ...{ search, severity, traceId },
       ...(options.program !== undefined && { program: options.program }),

@@ -19,6 +19,8 @@ const anySpan: fc.Arbitrary<WaterfallSpan> = fc.record({
   parentSpanId: id,
   name: words,
   service: fc.oneof(fc.constantFrom("blixard", "blixard-cli", "guest"), words),
+  party: fc.option(words, { nil: undefined }),
+  doubt: fc.constantFrom(undefined, "guessed", "meanwhile"),
   startTimeUnixNano: time,
   endTimeUnixNano: time,
   error: fc.boolean(),
@@ -52,7 +54,14 @@ test("every line fits the width, has no control sequences, and is a single line"
 test("a failed span is marked, also without colours", () => {
   fc.assert(
     fc.property(fc.array(anySpan, { minLength: 1, maxLength: 10 }), fc.boolean(), (spans, unicode) => {
-      const plain = spans.map((span) => ({ ...span, name: "name", service: "s", statusMessage: "", notes: [] }));
+      const plain = spans.map((span) => ({
+        ...span,
+        name: "name",
+        service: "s",
+        party: "",
+        statusMessage: "",
+        notes: [],
+      }));
       const lines = renderWaterfall(plain, { width: 200, unicode }).slice(1);
       const marked = lines.filter((line) => line.includes(unicode ? "✗ name" : "x name")).length;
       assert.equal(marked, spans.filter(({ error }) => error).length);

@@ -133,6 +133,12 @@ export function decodeSpans(packed: Uint8Array, heads: readonly Head[]): StoredS
   return heads.map(({ spans }) => Array.from({ length: spans }, next));
 }
 
+/** @throws if the bytes are damaged */
+export function hasAllTexts(packedSpans: Uint8Array, texts: readonly string[]): boolean {
+  const { rest } = unpack(packedSpans);
+  return texts.every((text) => rest.includes(text));
+}
+
 /** Most blocks fit into it. A buffer for each would wait for the garbage collector, and double the thread's memory. */
 const scratch = Buffer.allocUnsafeSlow(512 * 1024);
 

@@ -16,8 +16,9 @@ import { PAIRING_WINDOW_MS } from "#model/telemetry/request-halves.ts";
 import { durationOf, type TraceQuery } from "#model/telemetry/trace-search.ts";
 import { Database } from "../database.ts";
 import type { HistoryFolder } from "../history-folder.ts";
-import { decodeHeads, decodeSpans, encodeHeads, encodeSpans, type HeadFinder } from "./block.ts";
+import { decodeHeads, decodeSpans, encodeHeads, encodeSpans, hasAllTexts, type HeadFinder } from "./block.ts";
 import { bytesOf, type Entry, type Head } from "./entry.ts";
+import type { SpanFilter } from "./match-attributes.ts";
 import type { PlannedBlock } from "./shelves.ts";
 
 const SCHEMA = `
@@ -174,11 +175,25 @@ export class DayFile {
     return this.database.decode(() => decodeHeads(row?.heads ?? new Uint8Array()));
   }
 
-  readEntries({ id, holder }: BlockRow): Entry[] {
+  /** Returns the heads for which `isWanted` holds, and that have a span which passes the filter. */
+  findHeads(id: number, isWanted: (head: Head) => boolean, filter: SpanFilter | undefined): Head[] {
+    if (filter === undefined) return this.readHeads(id).filter(isWanted);
+    const packed = this.#packedSpans(id);
+    if (!this.database.decode(() => hasAllTexts(packed, filter.needles))) return [];
     const heads = this.readHeads(id);
-    const [row] = this.database.all<{ spans: Uint8Array }>("SELECT spans FROM contents WHERE id = :id", { id });
-    const spans = this.database.decode(() => decodeSpans(row?.spans ?? new Uint8Array(), heads));
+    const spans = this.database.decode(() => decodeSpans(packed, heads));
+    return heads.filter((head, index) => isWanted(head) && spans[index]?.some((span) => filter.matches(span)));
+  }
+
+  readEntries({ id, holder }: BlockRow): Entry[] {
+    const [heads, packed] = [this.readHeads(id), this.#packedSpans(id)];
+    const spans = this.database.decode(() => decodeSpans(packed, heads));
     return heads.map((head, index) => ({ holder, head, spans: spans[index] ?? [] }));
+  }
+
+  #packedSpans(id: number): Uint8Array {
+    const [row] = this.database.all<{ spans: Uint8Array }>("SELECT spans FROM contents WHERE id = :id", { id });
+    return row?.spans ?? new Uint8Array();
   }
 
   #insert({ holder, shelf, entries }: PlannedBlock, run: number) {

@@ -4,11 +4,11 @@
  */
 import { LEAST_SLOW_MS } from "#model/group/request-counts.ts";
 import { CLIENT_SERVICE_NAME } from "#model/telemetry/recorded-span.ts";
-import { nameOfRequest } from "#model/telemetry/request-name.ts";
+import { nameOfRequest, nameOfServedRequest, pathOf } from "#model/telemetry/request-name.ts";
 import type { RequestHalf } from "#model/telemetry/request-halves.ts";
 import { joinParts, microsecondsOf, type TraceSummary } from "#model/telemetry/trace-search.ts";
 import { hasFailed, isCheckAmong, readServedRequest } from "#telemetry/guest/group/served-request.ts";
-import { resourceOf } from "#telemetry/guest/read-spans.ts";
+import { harmless, resourceOf } from "#telemetry/guest/read-spans.ts";
 import { WireReader } from "#telemetry/otlp/encode/wire-reader.ts";
 import { EDGE_SERVICE_NAME, type SpansOfVm, type TracePart } from "#telemetry/span-keeper.ts";
 import { shortenSpan } from "./shorten-span.ts";
@@ -92,7 +92,7 @@ function headOf(span: WireReader, facts: SpanFacts, { vm, service, isGuest }: Sp
   const named = vm || service === CLIENT_SERVICE_NAME ? {} : readTexts(span, spanFields.attributes, subjectKeys);
   const vmName = vm?.vmName ?? named["blixard.vm.name"] ?? "";
   const request = vm && facts.isServer ? readRequest(span, facts, service, batch) : undefined;
-  const name = nameOfRequest(facts.name, request?.path);
+  const name = request?.name ?? facts.name;
   const { startTimeMs, endTimeMs } = timesOf(facts, batch);
   return {
     traceId,
@@ -113,7 +113,7 @@ function headOf(span: WireReader, facts: SpanFacts, { vm, service, isGuest }: Sp
     beginsInGuest: isGuest,
     isCopy: batch.copiedFrom !== undefined,
     isExample: batch.exampleIds?.includes(traceId) ?? false,
-    texts: [name.toLowerCase(), service.toLowerCase(), vmName],
+    texts: [name.toLowerCase(), service.toLowerCase(), vmName, ...(request?.texts ?? [])],
     causes: vm ? facts.causes : [],
     half: request?.half,
   };
@@ -137,7 +137,14 @@ function readRequest(span: WireReader, facts: SpanFacts, service: string, { chec
     const isHalf = texts["client.address"] === undefined && result !== "unserved" && result !== "unreachable";
     const half = { isOfEdge: true, method, status: result === "failed" || result === "answered" ? status : "" };
     const { "blixard.route.name": route, "url.path": path } = texts;
-    return { route, path, isFailed: false, isCheck: false, half: isHalf ? half : undefined };
+    return {
+      route,
+      name: nameOfRequest(facts.name, path),
+      texts: [],
+      isFailed: false,
+      isCheck: false,
+      half: isHalf ? half : undefined,
+    };
   }
   const isFailed = hasFailed(served) ?? facts.isFailed;
   const isCheck = isCheckAmong(served, checkPaths);
@@ -145,9 +152,12 @@ function readRequest(span: WireReader, facts: SpanFacts, service: string, { chec
   const isNotable = isFailed || facts.endTimeMs - facts.startTimeMs >= LEAST_SLOW_MS;
   // The nodes have already joined a request that was read from the traffic with the edge's span, if there is one.
   const isHalf = facts.parentSpanId === "" && isNotable && !isCheck && served.caller === undefined;
+  const path = harmless(pathOf(served.path));
+  const name = nameOfServedRequest(facts.name, path);
   return {
     route: "",
-    path: undefined,
+    name,
+    texts: name.includes(path) ? [] : [path.toLowerCase()],
     isFailed,
     isCheck,
     half: isHalf ? { isOfEdge: false, method, status } : undefined,

@@ -19,6 +19,7 @@ import {
 import { type BlockReader, createBlockReader, keepLast } from "./block-reader.ts";
 import type { DayFile } from "./day-file.ts";
 import { halfOf, type Head } from "./entry.ts";
+import { createSpanFilter } from "./match-attributes.ts";
 import { collect, type FoundHead, headsOf } from "./read-trace.ts";
 import { readerAt, readSpanFacts, readTexts, spanFields } from "./span-facts.ts";
 
@@ -65,10 +66,10 @@ export function searchTraces(search: Search, query: TraceQuery): FoundTraces {
   /** Blocks up to this rank may be missing. */
   const horizon = Math.max(...ofFiles.map((blocks) => blocks[MAXIMUM_BLOCKS - 1]?.rank ?? -Infinity));
   const queue: Candidate[] = ofFiles.flat().sort((one, other) => one.rank - other.rank);
+  const filter = createSpanFilter(query.attributes);
   const rankedHeads = keepLast((file, { id }: Candidate) =>
     file
-      .readHeads(id)
-      .filter((head) => mayBeListed(query, head) && hasText(head))
+      .findHeads(id, (head) => mayBeListed(query, head) && hasText(head), filter)
       .sort((one, other) => rankOf(query.order, other) - rankOf(query.order, one)),
   );
   const seen = new Set<string>();

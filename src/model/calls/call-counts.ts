@@ -1,9 +1,11 @@
 /** Declares what nodes count about calls. Counts of several steps, VMs or nodes can be added. Pure. */
 
+/** `route` is the edge. `outside` is a client of a published port, or a host beyond the project's networks. */
+export const partyKinds = ["vm", "group", "job", "route", "outside"] as const;
+
 /** One end of a call. The members of a group count as the group, and the runs of a job as the job. */
 export interface CallParty {
-  /** `route` is the edge. `outside` is a client of a published port, or a host beyond the project's networks. */
-  readonly kind: "vm" | "group" | "job" | "route" | "outside";
+  readonly kind: (typeof partyKinds)[number];
   /** The name of the object, or of the host outside. It is empty if it is unknown. */
   readonly name: string;
   /** The program of a VM with several. It is empty if it is unknown, and `main` for the first one. */
@@ -48,6 +50,10 @@ export interface CallBatch {
   readonly counted: readonly CountedCalls[];
   /** So often, packets or calls of the project were dropped. Nobody knows how many calls that has cost. */
   readonly losses: number;
+}
+
+export function seriesIn(batches: readonly CallBatch[]): number {
+  return batches.reduce((sum, { counted }) => sum + counted.length, 0);
 }
 
 /** `src/history/` implements it. */

@@ -17,7 +17,7 @@
 export const OLDEST_RELEASE = "0.2.0";
 
 /** This program announces it. A peer that announces none has level 0. */
-export const FEATURE_LEVEL = 14;
+export const FEATURE_LEVEL = 15;
 
 interface UpgradeFeature {
   readonly level: number;
@@ -110,6 +110,12 @@ export const upgradeFeatures = {
     since: "0.3.0",
     reason:
       "A node of 0.2.0 boots only the kernel and the runtime in an image, and cannot serve a guest with a newer runtime. While there is such a node, a container image gets both from an image of 0.2.0, and a newer guest neither moves there nor becomes a template. Once the cluster has other images, it refuses such a node.",
+  },
+  attributeSearch: {
+    level: 15,
+    since: "0.3.0",
+    reason:
+      "A node of 0.2.0 ignores the attributes of a search for traces, and would list all. So it is not asked, and counts as silent.",
   },
 } as const satisfies Readonly<Record<string, UpgradeFeature>>;
 

@@ -18,8 +18,10 @@ export type TraceOrder = "newest" | "slowest";
 export interface TraceQuery extends TraceScope {
   /** Empty: all traces, also those that have no route. */
   readonly route: string;
-  /** Part of a span's name or service, of a VM's name, or of the trace's ID. Case is ignored. */
+  /** Part of a span's name, path or service, of a VM's name, or of the trace's ID. Case is ignored. */
   readonly text: string;
+  /** One span has all these attributes with these values. */
+  readonly attributes: Readonly<Record<string, string>>;
   readonly onlyFailed: boolean;
   readonly withChecks: boolean;
   readonly minimumDurationMs: number;
@@ -68,7 +70,16 @@ export interface FoundTraces {
   readonly isPartial: boolean;
 }
 
-export const traceSearchLimits = { defaultResults: 50, maximumResults: 200, textLength: 200 } as const;
+export const traceSearchLimits = {
+  defaultResults: 50,
+  maximumResults: 200,
+  textLength: 200,
+  attributes: 8,
+  attributeLength: 4096,
+} as const;
+
+/** In place of an attribute's name, this means that any attribute contains the value. */
+export const ANY_ATTRIBUTE = "";
 
 /** A request that takes this long gets a span without being sampled, and its trace stays as long as a failed one. */
 export const SLOW_REQUEST_MS = 1000;

@@ -84,6 +84,7 @@ const unaryMethods: readonly DescMethodUnary[] = [
   LogService.method.readLogs,
   UsageService.method.getVmUsage,
   UsageService.method.getServiceTraffic,
+  UsageService.method.listCalls,
   UsageService.method.listVmUsage,
   UsageService.method.getNodeUsage,
   UsageService.method.listNodeUsage,

@@ -89,6 +89,7 @@ export interface SimulatedDaemon extends StartedAgent {
   readonly lifecycle: Lifecycle;
   readonly memberCounts: MemberCounts;
   readonly spans: History["spans"];
+  readonly calls: History["calls"];
   readonly repeatChecks: () => void;
   readonly memberOf: SimulatedPlane["memberOf"];
 }
@@ -186,6 +187,7 @@ export async function startDaemon(
     lifecycle,
     memberCounts: telemetry.guests.members,
     spans: environment.history.spans,
+    calls: environment.history.calls,
     repeatChecks: networks.repeatChecks,
     memberOf: networks.memberOf,
   };

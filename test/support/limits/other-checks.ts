@@ -65,6 +65,10 @@ export const otherChecks: Checks = {
     { file: "src/history/limits", title: "keeps traces for a week, and then deletes their file" },
     { file: "src/history/limits", title: "keeps charts for a year" },
   ],
+  "history of the counts of calls": [
+    { file: "src/history/calls", title: "keeps minutes for a week, and days for a year" },
+    { file: "src/history/calls", title: "adds up the smallest statements of a project that has too many" },
+  ],
   "what one node returns of a trace": [REFUSES_NOTHING],
   "what the history shows of a guest's span": [{ file: "src/history/traces", title: "keeps a span of any size" }],
   "a line, and a record": [REFUSES_NOTHING],

@@ -16,6 +16,7 @@ export function createProjectAges(view: Pick<StoreView, "object">, nowMs: number
   }
 
   return {
+    createTimeOf,
     hasSpan({ attributes, endTimeUnixNano }: Span): boolean {
       const project = attributes["blixard.project.name"]?.value.value;
       return typeof project !== "string" || Number(endTimeUnixNano) / 1e6 >= createTimeOf(project);

@@ -6,10 +6,12 @@
 import type { CallOptions, Client } from "@connectrpc/connect";
 import type { MachineService, ReadTraceResponse } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { type Span, SpanKind } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { hasFeature } from "#model/cluster/rolling-upgrade.ts";
 import { findMissingAncestors } from "#model/telemetry/choose-spans.ts";
 import { pairHalves, type RequestHalf, type RequestPair } from "#model/telemetry/request-halves.ts";
 import type { TraceChoice } from "#model/telemetry/trace-history.ts";
 import {
+  ANY_ATTRIBUTE,
   isInProjects,
   isListed,
   joinSummaries,
@@ -114,7 +116,16 @@ export function joinHalves({ ofApplications, pair }: GatheredTrace): readonly Sp
   );
 }
 
-export async function gatherList(ports: ServerPorts, asked: TraceQuery, signal: AbortSignal): Promise<GatheredList> {
+/** Names have an index, and the values of attributes have none. So those are searched only if no name has the text. */
+export async function searchList(ports: ServerPorts, query: TraceQuery, signal: AbortSignal): Promise<GatheredList> {
+  const byName = await gatherList(ports, query, signal);
+  if (query.text === "" || byName.traces.length > 0) return byName;
+  const attributes = { ...query.attributes, [ANY_ATTRIBUTE]: query.text };
+  const byValue = await gatherList(ports, { ...query, text: "", attributes }, signal);
+  return { ...byValue, isPartial: byName.isPartial || byValue.isPartial };
+}
+
+async function gatherList(ports: ServerPorts, asked: TraceQuery, signal: AbortSignal): Promise<GatheredList> {
   const ages = createProjectAges(ports.cache.snapshot(), ports.clock.now());
   const query = ages.narrow(asked);
   const rounds = createRounds(ports, signal);
@@ -130,6 +141,7 @@ export async function gatherList(ports: ServerPorts, asked: TraceQuery, signal: 
     rounds.ask(async (client, options, nodeId) => {
       const traceIds = idsOf?.(nodeId);
       if (traceIds?.length === 0) return;
+      if (traceIds === undefined && !canSearch(ports, nodeId, query)) return void rounds.silentNodes.push(nodeId);
       const answer = await client.findTraces({ ...request, traceIds: traceIds ?? [] }, options);
       const isWanted = (trace: TraceSummary): boolean =>
         isInProjects(query.projects, trace.project) && ages.hasTrace(trace);
@@ -162,6 +174,11 @@ export async function gatherList(ports: ServerPorts, asked: TraceQuery, signal: 
     .map((trace) => ({ ...trace, traceId: joinedIds.get(trace.traceId) ?? trace.traceId }));
   const traces = joinSummaries(halvesAndWholes).filter((trace) => isListed(query, trace));
   return { traces: best(traces, query.limit), isPartial, silentNodes: rounds.silentNodes };
+}
+
+function canSearch({ nodeId: ownId, cache }: ServerPorts, nodeId: string, { attributes }: TraceQuery): boolean {
+  if (nodeId === ownId || Object.keys(attributes).length === 0) return true;
+  return hasFeature(cache.snapshot().node(nodeId) ?? {}, "attributeSearch");
 }
 
 /** It also returns pairs of neighbours, which it has to look at so as not to take their halves. */

@@ -2,7 +2,7 @@
 import { flag, option } from "../../command.ts";
 import { parseTail } from "../../log/read-log.ts";
 import { usageError } from "../../usage-error.ts";
-import { pointInTime } from "../../values.ts";
+import { typedTime } from "../../values.ts";
 import { findService, openStack } from "./open-stack.ts";
 import { defineComposeCommand, indexOption, servicesArgument } from "./options.ts";
 import { requireRunning } from "./replicas.ts";
@@ -51,5 +51,7 @@ function parseLines(text: string): number | undefined {
 
 /** Docker also takes Unix time. */
 function parseTime(text: string): (nowMs: number) => number {
-  return /^\d{9,10}(?:\.\d+)?$/.test(text) ? () => Number(text) * 1000 : pointInTime(text);
+  if (/^\d{9,10}(?:\.\d+)?$/.test(text)) return () => Number(text) * 1000;
+  const time = typedTime(text);
+  return (nowMs) => time(nowMs).startMs;
 }

@@ -7,9 +7,11 @@ import {
   TelemetryService,
   type TraceSummary,
 } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { doubtNotes } from "#view/call-spans.ts";
 import { foldOtherVms, foldSpans } from "#view/fold-spans.ts";
 import { timeAgo } from "#view/relative-time.ts";
 import { durationText, shortName, toWaterfallSpans, traceSentence } from "#view/trace-texts.ts";
+import { localTimeText } from "#view/typed-time.ts";
 import { defineCommand, flag, textOption } from "../../command.ts";
 import type { CliIo } from "../../io.ts";
 import { nodeOptions, vmArgument } from "../../node-options.ts";
@@ -78,11 +80,13 @@ export function listLines(
   { traces, silentNodes, partial }: SearchTracesResponse,
   layout: TableLayout,
   nowMs: number,
-  { allProjects = false, isOfOneVm = false },
+  { allProjects = false, isOfOneVm = false, isOfPeriod = false },
 ): readonly string[] {
+  // In a period of the past, all traces would have the same age.
+  const timeOf = (timeMs: number): string => (isOfPeriod ? localTimeText(timeMs) : timeAgo(timeMs, nowMs));
   const columns: readonly Column<TraceSummary>[] = [
     { title: "TRACE", value: ({ traceId }) => traceId },
-    { title: "BEGAN", value: ({ startTimeUnixNano }) => timeAgo(Number(startTimeUnixNano) / 1e6, nowMs) },
+    { title: "BEGAN", value: ({ startTimeUnixNano }) => timeOf(Number(startTimeUnixNano) / 1e6) },
     { title: "DURATION", align: "right", value: durationText },
     { title: "SPANS", align: "right", value: ({ spans }) => String(spans) },
     isOfOneVm ? { title: "SERVICE", value: ({ service }) => service } : { title: "VM", value: ({ vmName }) => vmName },
@@ -119,6 +123,7 @@ export function traceLines(
     ...lost,
     ...silentLines(trace.silentNodes),
     ...waterfall,
+    ...doubtNotes(spans),
     ...(folded === "" ? [] : [`Not shown: ${folded} (--all).`]),
   ];
 }
