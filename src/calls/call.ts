@@ -86,7 +86,7 @@ export interface Call<Owner = unknown> {
 }
 
 /**
- * - `gap`: The capture lacks bytes that were needed, or the connection was first seen in the middle of a message.
+ * - `gap`: The capture lacks bytes that were needed.
  * - `malformed`: The bytes do not follow the protocol.
  * - `memory`: A connection or its decoder has reached a limit.
  */
@@ -105,7 +105,7 @@ export interface CallListener<Owner> {
 }
 
 /** These are the numbers of pcap's link types. */
-export const linkTypes = { ethernet: 1, raw: 101, linuxCooked: 113, linuxCooked2: 276 } as const;
+export const linkTypes = { ethernet: 1, raw: 101 } as const;
 
 /** One decoder reads one network, because the addresses of two networks may be equal. */
 export interface CallDecoder {

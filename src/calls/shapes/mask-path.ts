@@ -37,13 +37,17 @@ export function maskPath(target: string): string | undefined {
   return segments.join("/").slice(0, LONGEST_TARGET_BYTES);
 }
 
+/** The names of built assets have a hash, and their extension still says what they are. */
 function maskSegment(segment: string): string {
   if (segment === "" || NUMBER.test(segment)) return segment;
+  return looksLikeToken(segment) ? HIDDEN_CREDENTIAL + (STATIC_FILE.exec(segment)?.[0] ?? "") : segment;
+}
+
+function looksLikeToken(segment: string): boolean {
   // This also hides addresses of mail, parameters such as `;jsessionid=`, and escaped text.
-  if (!/^[\w.~:,-]+$/.test(segment)) return HIDDEN_CREDENTIAL;
-  if (segment.split(/[^a-z\d]/i).some((part) => !/^\d{1,6}$/.test(part) && looksGenerated(part)))
-    return HIDDEN_CREDENTIAL;
-  return hideTokensInPath(segment);
+  if (!/^[\w.~:,-]+$/.test(segment)) return true;
+  if (segment.split(/[^a-z\d]/i).some((part) => !/^\d{1,6}$/.test(part) && looksGenerated(part))) return true;
+  return hideTokensInPath(segment) !== segment;
 }
 
 /** A part of a string keeps the whole string alive in V8, here with its query. */
