@@ -33,6 +33,7 @@ export const BENCHMARKS: Readonly<Record<string, () => Promise<BenchmarkRow[]>>>
   "create-vms": async () => (await import("./create-vms.ts")).benchCreateVms(),
   "large-cluster": async () => (await import("./large-cluster.ts")).benchLargeCluster(),
   "private-networks": async () => (await import("./private-networks.ts")).benchPrivateNetworks(),
+  calls: async () => (await import("./calls.ts")).benchCalls(),
   "route-cpu": async () => (await import("./route-cpu.ts")).benchRouteCpu(),
   "console-flood": async () => (await import("./console-flood.ts")).benchConsoleFlood(),
   "hostile-calls": async () => (await import("./hostile-calls.ts")).benchHostileCalls(),

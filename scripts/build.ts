@@ -52,7 +52,7 @@ const OPTIONS: InputOptions = { cwd: repositoryDir, platform: "node", external, 
  *
  *   main.js        the program, with its parts in chunks/
  *   guardian.js, network-program.js, backup-worker.js, folder-opener.js, acme-worker.js, copy-relay.js,
- *   layer-converter.js
+ *   layer-converter.js, call-reader.js
  *                  separate programs
  *   history-thread.js
  *                  a thread of the daemon
@@ -67,6 +67,7 @@ export async function buildBundle(outDir: string): Promise<BundleFile[]> {
     ...(await bundleProgram(partialDir)),
     ...(await bundleAlone("src/guardian/main.ts", join(partialDir, "guardian.js"))),
     ...(await bundleAlone("src/network/edge/main.ts", join(partialDir, "network-program.js"))),
+    ...(await bundleAlone("src/reader/program/main.ts", join(partialDir, "call-reader.js"))),
     ...(await bundleAlone("src/backup/main.ts", join(partialDir, "backup-worker.js"))),
     ...(await bundleAlone("src/backup/folder-opener.ts", join(partialDir, "folder-opener.js"))),
     ...(await bundleAlone("src/certificate/main.ts", join(partialDir, "acme-worker.js"))),

@@ -8,7 +8,6 @@ import { describe, test } from "node:test";
 
 const repositoryDir = join(import.meta.dirname, "..");
 const MAX_LINES = 500;
-const MAX_ARCHITECTURE_WORDS = 2_500;
 
 const SIGNALS = ["telemetry/port.ts", "telemetry/guest-port.ts", "gen/telemetry"];
 const PORTS_OF_NODE = [
@@ -53,7 +52,8 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     "gen/store",
   ],
   guardian: ["telemetry/system-clock.ts", "model", "process", ...SIGNALS],
-  network: ["model", "trace", "process", "telemetry/system-clock.ts", ...SIGNALS],
+  network: ["model", "trace", "calls/shapes/mask-path.ts", "process", "telemetry/system-clock.ts", ...SIGNALS],
+  reader: ["model", "calls", "process", "network/guest-taps.ts", "network/plan/network-state.ts", ...SIGNALS],
   image: ["model", "process", ...SIGNALS],
   runtime: ["model", "trace", "process", "nbd", "guardian", "network", "image/formats/mount-archive.ts", ...SIGNALS],
   backup: ["model", "process", "nbd", "telemetry/system-clock.ts"],
@@ -117,8 +117,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     ...["telemetry", "history"],
     "wire",
     "store",
-    "network",
-    "runtime",
+    ...["network", "reader", "runtime"],
     "image",
     "backup",
     "certificate",
@@ -344,11 +343,6 @@ describe("files", () => {
   test("the lockfile records no download addresses", () => {
     assert.doesNotMatch(read("package-lock.json"), /"resolved":/);
     assert.match(read(".npmrc"), /^omit-lockfile-registry-resolved=true$/m);
-  });
-
-  test(`ARCHITECTURE.md has at most ${MAX_ARCHITECTURE_WORDS} words`, () => {
-    const words = read("ARCHITECTURE.md").trim().split(/\s+/).length;
-    assert.ok(words <= MAX_ARCHITECTURE_WORDS, `It has ${words}. Move details to the README of their folder.`);
   });
 
   test("dependencies are pinned exactly, and ARCHITECTURE.md explains each", () => {

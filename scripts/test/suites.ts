@@ -119,6 +119,7 @@ export const SUITES: readonly Suite[] = [
   { ...QUICK, files: filesIn("test/integration", ...QUICK_ALONE) },
   { ...CI, files: filesIn("test/integration", "image-builds"), needs: ["buildah", "podman"] },
   { ...LONG, files: filesIn("test/integration", "ntfy"), needs: ["ntfy"] },
+  { ...LONG, files: filesIn("test/integration", "reading-calls") },
   { ...CI, files: ["test/integration/**"] },
 
   { ...CI, files: filesIn("test/docs", "tutorial") },
@@ -159,6 +160,14 @@ export const SUITES: readonly Suite[] = [
     slots: Infinity,
     needs: [...SHOP, "mmdebstrap", "postgres-image", "nginx-image", "redis-image", "buildah", "psql"],
   },
+  { ...CLUSTERS, files: filesIn("test/cluster", "calls"), needs: [...SHOP, "mmdebstrap", "postgres-image"] },
+  {
+    ...CLUSTERS,
+    files: filesIn("test/cluster", "slow-pages"),
+    limitMinutes: 60,
+    slots: Infinity,
+    needs: ["mmdebstrap", "postgres-image", "site-images"],
+  },
   { ...CLUSTERS, files: ["test/cluster/**"] },
 
   { ...CI, files: filesIn("test/web", "real-guest", "other-sites"), needs: ["browser"] },
@@ -174,7 +183,7 @@ export const SUITES: readonly Suite[] = [
   stack(["outage"], "collector", "jaeger"),
   stack(["life"], "collector", "jaeger", "victorialogs"),
   stack(["doctor-twice", "guest-series", "metric-routes"], "collector", "prometheus"),
-  stack(["doctor"], "collector", "jaeger", "prometheus"),
+  stack(["calls", "doctor"], "collector", "jaeger", "prometheus"),
   stack(["rules"], "promtool"),
   stack(["collector-configurations"], "collector", "collector-oldest", "collector-datadog"),
   { ...BACKENDS, files: ["test/s3/**"], needs: ["s3-servers"] },

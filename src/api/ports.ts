@@ -45,6 +45,7 @@ import type { ReportedHealth } from "#model/network/service-members.ts";
 import type { NetworkPlane, NodePlanes } from "#network/network-plane.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { ImageRepository } from "#store/repositories/image-repository.ts";
+import type { CallClaim } from "#model/calls/call-claim.ts";
 import type { MemberCounts } from "#telemetry/guest-port.ts";
 import type { LogLevel, Telemetry } from "#telemetry/port.ts";
 import type { TestNotifier } from "#control/notifier/notifier-requests.ts";
@@ -69,6 +70,8 @@ export interface NodePorts extends MachinePorts {
     | "readAddressDrains"
   >;
   readonly readMemberHealth: (vmIds: readonly string[]) => readonly ReportedHealth[];
+  /** Absent: the node reads no calls. */
+  readonly callReader?: { receiveClaims(nodeId: string, claims: readonly CallClaim[]): void } | undefined;
   readonly localBackups: NodeBackups;
   readonly checkSelf: (signal: AbortSignal) => Promise<CheckNodeResponse>;
   readonly isDiskFull: () => boolean;

@@ -34,6 +34,7 @@ export function createNodeServices(
     memberCounts: telemetry.guests.members,
     localPlane: node.networks,
     readMemberHealth: (vmIds) => reportHealth(agent.vms, vmIds),
+    callReader: node.callReader,
     localBackups: node.backups,
     peerRights: node.peerRights,
     examine: link.examine,

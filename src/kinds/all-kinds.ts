@@ -8,7 +8,7 @@ import type { DerivedKind, Kind } from "./kind.ts";
 import { networkKind } from "./declared/network/network.ts";
 import { memberKind, nodeAddressesKind, peerKind } from "./declared/network/network-members.ts";
 import { notifierKind } from "./declared/notifier.ts";
-import { exportingProjectKind, projectKind } from "./declared/project.ts";
+import { exportingProjectKind, projectKind, unreadProjectKind } from "./declared/project.ts";
 import { routeKind } from "./declared/network/route.ts";
 import { publicationKind } from "./declared/network/publication.ts";
 import { ruleKind } from "./declared/network/rule.ts";
@@ -39,6 +39,7 @@ export const derivedKinds: readonly DerivedKind[] = [
   peerKind,
   nodeAddressesKind,
   exportingProjectKind,
+  unreadProjectKind,
 ];
 
 export function kindNamed(name: string): Kind | undefined {

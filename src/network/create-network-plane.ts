@@ -18,6 +18,7 @@ import type { Telemetry } from "#telemetry/port.ts";
 import { connectGuests } from "./connect-guests.ts";
 import { tapNameOf } from "./guest-interface.ts";
 import { createGuestPorts } from "./guest-ports.ts";
+import { type PlaneWithTaps, tapsOf } from "./guest-taps.ts";
 import { createNetworkTools, type NetworkHost } from "./host/network-tools.ts";
 import { createParkedTaps } from "./router/parked-taps.ts";
 import { ensureWireGuardKeys, readPathMtu, testHost, type WireGuardKind } from "./host/test-host.ts";
@@ -27,7 +28,7 @@ import { KeptNetwork } from "./keep-network.ts";
 import type { Edge } from "./edge/edge.ts";
 import { keepLastState } from "./last-state.ts";
 import { type NetworkMetrics, observeNetworks } from "./network-metrics.ts";
-import type { NetworkChange, NetworkFault, NetworkPlane, NetworkReport, NetworkSupport } from "./network-plane.ts";
+import type { NetworkChange, NetworkFault, NetworkReport, NetworkSupport } from "./network-plane.ts";
 import { readRecords, writePeersRecord } from "./network-records.ts";
 import type { Neighbors } from "./plan/neighbors.ts";
 import { createNetworkState, type NetworkState, type NetworkView } from "./plan/network-state.ts";
@@ -71,7 +72,7 @@ const DEFAULT_CHECK_INTERVAL_MS = 10_000;
 /** A check starts two programs, which is nearly all that a network costs at rest. */
 const CHECKS_PER_INTERVAL = 10;
 
-export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
+export function createNetworkPlane(options: NetworkPlaneOptions): PlaneWithTaps {
   const { nodeId, edge, tools, clock, telemetry, checkIntervalMs = DEFAULT_CHECK_INTERVAL_MS } = options;
   const { logger, tasks } = telemetry;
   const directory = join(options.runDir, "networks");
@@ -90,6 +91,8 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
   /** These two are created with the first network. */
   let carrier: ReturnType<typeof keepTunnels> | undefined;
   let metrics: NetworkMetrics | undefined;
+  const tapListeners = new Set<() => void>();
+  const announceTaps = (): void => tapListeners.forEach((listener) => listener());
   const networkOf = (vmId: string) => networks.get(state.member(vmId)?.networkId ?? "");
 
   function add(view: NetworkView): KeptNetwork {
@@ -108,7 +111,9 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
       onApplied() {
         updated.resolve();
         updated = Promise.withResolvers();
+        announceTaps();
       },
+      onTurn: announceTaps,
       onFailure: metrics.countFailure,
     });
     networks.set(id, network);
@@ -118,6 +123,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
   function remove(network: KeptNetwork): void {
     const { id, name } = network.view.network;
     networks.delete(id);
+    announceTaps();
     const removal = network
       .remove()
       .catch((error: unknown) => logger.warn(`network ${name}: could not be removed from this node`, {}, error))
@@ -192,6 +198,10 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
       nextUpdate: () => updated.promise,
       unsupported: () => (support?.kind === "unsupported" ? support.reason : undefined),
     }),
+    taps: {
+      list: () => [...networks.values()].flatMap(({ open }) => (open === undefined ? [] : tapsOf(open.router))),
+      onChange: (listener) => void tapListeners.add(listener),
+    },
     onChecks: (listener) => edge?.onChecks(listener),
     async inspect(networkId) {
       const network = networks.get(networkId);

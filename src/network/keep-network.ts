@@ -50,6 +50,8 @@ export interface KeptNetworkOptions extends NetworkHost, Pick<RouterOptions, "tu
   /** Resolves when the namespace may be created. */
   readonly whenFree: Promise<unknown>;
   readonly onApplied: () => void;
+  /** Called after each turn, which may have changed a tap. */
+  readonly onTurn: () => void;
   readonly onFailure: () => void;
 }
 
@@ -130,11 +132,15 @@ export class KeptNetwork {
     return this.#inOrder(async () => {
       const { open, problem = "it is not ready yet" } = this;
       if (open === undefined) throw new BlixardError("NETWORK_UNAVAILABLE", this.#say(problem));
-      return work(open.router).catch((error: unknown) => {
+      try {
+        return await work(open.router);
+      } catch (error) {
         this.#pending.isAll = true;
         this.#wake.wake();
         throw error;
-      });
+      } finally {
+        this.#options.onTurn();
+      }
     }, this.#stopping.signal);
   }
 

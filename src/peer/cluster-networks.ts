@@ -3,6 +3,7 @@ import type { Client } from "@connectrpc/connect";
 import { NodeNetworkService, type ProbePathResponse } from "#gen/api/blixard/node/v1/network_pb.ts";
 import type { Clock } from "#base/clock.ts";
 import { atMost } from "#base/waiting.ts";
+import type { CallClaim } from "#model/calls/call-claim.ts";
 import type { ReportedHealth } from "#model/network/service-members.ts";
 import type {
   MemberUses,
@@ -89,6 +90,12 @@ export function createHealthReader(peers: PeerConnections) {
     const client = peers.client(NodeNetworkService, address);
     return (await client.readMemberHealth({ vmIds: [...vmIds] }, { signal, timeoutMs })).members;
   };
+}
+
+/** Tells another node which calls to its VMs belong to a trace. */
+export function createClaimsSender(peers: PeerConnections) {
+  return (address: string, claims: readonly CallClaim[]): Promise<unknown> =>
+    peers.client(NodeNetworkService, address).claimCalls({ claims: [...claims] }, { timeoutMs });
 }
 
 function pathFromMessage({ nodeId, state, message }: ProbePathResponse): PathReport {

@@ -37,6 +37,8 @@ const MUST_BE_SEEN = [
   "copy-relay.js relay",
   "network-program.js udp network",
   "network-program.js floating network",
+  "perl network",
+  "call-reader.js network",
   "backup-worker.js fixed",
   "acme-worker.js fixed",
   "etcd fixed",

@@ -18,6 +18,7 @@ import { imageTools } from "#test/support/image-files.ts";
 import { registeredNames } from "#test/support/live-check.ts";
 import { clientOf, logInAt } from "#test/support/open-calls.ts";
 import { SIMULATED_NODE, TestNode } from "#test/support/test-node.ts";
+import { callSteps } from "./support/signals/call-steps.ts";
 import { clusterSteps } from "./support/signals/cluster-steps.ts";
 import { diskSteps } from "./support/signals/disk-steps.ts";
 import { guestSteps } from "./support/signals/guest-steps.ts";
@@ -26,7 +27,7 @@ import { EXPORT_INTERVAL_MS, SignalWatch } from "./support/signals/signal-watch.
 import { startSteps } from "./support/signals/start-steps.ts";
 import { telemetrySteps } from "./support/signals/telemetry-steps.ts";
 
-const steps = [...startSteps, ...guestSteps, ...diskSteps, ...telemetrySteps, ...clusterSteps];
+const steps = [...startSteps, ...callSteps, ...guestSteps, ...diskSteps, ...telemetrySteps, ...clusterSteps];
 
 /** Only a bug in Blixard increases these counters, and what they count never arrives. */
 const BUG_COUNTERS = ["blixard.telemetry.log.attributes.dropped", "blixard.telemetry.measurements.dropped"];

@@ -285,9 +285,13 @@ describe("the spans and the other counts of the edge", { skip }, () => {
       ...{ "url.scheme": "https", "server.address": "traced.test", "url.path": "/headers" },
       ...{ "client.address": "127.0.0.1", "network.protocol.version": "1.1", "http.response.status_code": 200 },
     });
-    await get(`https://traced.test/${"x".repeat(3000)}?secret`, { headers: { traceparent: "a b|c" } });
+    await get(`https://traced.test/${"page/".repeat(600)}?secret`, { headers: { traceparent: "a b|c" } });
     const long = await waitFor("the next span", () => spansOf("traced")[1]);
     assert.deepEqual([long.attributes["url.path"].length, long.caller], [256, undefined]);
+    await get("https://traced.test/reset/k7Qx2mZp9Lw4Tz8Bn3Vc");
+    const reset = await waitFor("the third span", () => spansOf("traced")[2]);
+    assert.match(reset.attributes["url.path"], /^\/reset\/\W+$/);
+    assert.ok((reset.sourcePort ?? 0) > 0, "the VM's node finds the request by the port");
   });
 
   test("give a slow or failed request that was not sampled a span with its own host and path, but not its query", async () => {

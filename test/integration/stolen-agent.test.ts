@@ -58,7 +58,7 @@ const OPEN_METHODS = {
     "ListImages",
     "WatchObjects",
   ],
-  NodeNetworkService: ["ReadMemberUses", "ReadMemberHealth"],
+  NodeNetworkService: ["ReadMemberUses", "ReadMemberHealth", "ClaimCalls"],
   MachineService: ["Ping", "AppendLog", "ReceiveGuest", "ReadChunk"],
 };
 

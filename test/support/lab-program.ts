@@ -5,6 +5,7 @@ import { once } from "node:events";
 import { createServer as createHttpServer } from "node:http";
 import { connect, createServer, isIPv4, type Socket } from "node:net";
 import { createInterface } from "node:readline";
+import type { RedisCommand, WebRequest } from "./lab-calls.ts";
 import type { LoadTarget, startLoad } from "./lab-load.ts";
 
 export interface Target {
@@ -141,6 +142,8 @@ const actions = {
     await Promise.all([once(udp.bind(53, address), "listening"), once(tcp.listen(53, address), "listening")]);
   },
 
+  serveCalls: async () => (await import("./lab-calls.ts")).serveCalls(),
+  makeCall: async (call: WebRequest | RedisCommand) => (await import("./lab-calls.ts")).makeCall(call),
   serveWeb: async ({ port }: { readonly port: number }) => (await importLoad()).serveWeb(port),
   async startLoad(target: LoadTarget): Promise<void> {
     load = (await importLoad()).startLoad(target);

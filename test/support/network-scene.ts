@@ -19,7 +19,8 @@ import type {
 import { NETWORK_MTU } from "#model/network/mtu.ts";
 import { createNetworkPlane, type NetworkPlaneOptions } from "#network/create-network-plane.ts";
 import { tapNameOf } from "#network/guest-interface.ts";
-import type { NetworkChange, NetworkPlane } from "#network/network-plane.ts";
+import type { PlaneWithTaps } from "#network/guest-taps.ts";
+import type { NetworkChange } from "#network/network-plane.ts";
 import { dropRoute, setRoute } from "#network/plan/plan-members.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "./memory-telemetry.ts";
@@ -35,7 +36,7 @@ export interface SceneNode {
   readonly machine: LabNamespace & { readonly address: string };
   readonly runDir: string;
   readonly telemetry: MemoryTelemetry;
-  plane: NetworkPlane;
+  plane: PlaneWithTaps;
   /** It hears nothing from the cluster until `reconnect`. */
   isCutOff: boolean;
   /** The next plane gets these options. */
@@ -176,7 +177,7 @@ export async function createNetworkScene(
     const runDir = join(directory, id);
     await mkdir(runDir);
     const telemetry = createMemoryTelemetry();
-    async function startPlane(overrides: SceneNode["overrides"] = {}): Promise<NetworkPlane> {
+    async function startPlane(overrides: SceneNode["overrides"] = {}): Promise<PlaneWithTaps> {
       const edge = startEdge?.(machine.path, { nodeId: id, runDir });
       const plane = createNetworkPlane({
         httpAddress: { host: "0.0.0.0", port: 80 },

@@ -30,8 +30,12 @@ import { planReplacedLimits } from "#network/proxy/plan-replacement.ts";
 import { samplingLimit } from "#network/proxy/plan-telemetry.ts";
 import { histogramLimits } from "#network/traffic/tally.ts";
 import { MAXIMUM_FLOWS } from "#network/udp/relay.ts";
+import { readerMemoryBytes } from "#reader/program/node-reader.ts";
+import { cpuShare } from "#reader/program/pace.ts";
 import { nodeShareLimits } from "#store/writes/node-share.ts";
 import { writeLimits } from "#store/writes/write-rates.ts";
+import { callSeriesLimits } from "#telemetry/guest/calls/call-inlets.ts";
+import { MAXIMUM_CALL_SERIES_OF_VM } from "#telemetry/guest/calls/call-series.ts";
 import { metricsServerLimits as page } from "#telemetry/http/metrics-server.ts";
 import { type Cell, defaultOf, figures, type Figures, setting, shareOfSlots, size, type Table } from "./figures.ts";
 
@@ -160,6 +164,27 @@ export const sharedLimits: readonly Table[] = [
         figures`${samplingLimit.requests} sampled requests in ${samplingLimit.seconds} s; ${histogramLimits.project} histograms with method and status, and ${histogramLimits.tally} for one VM`,
         "none",
         integration("edge-traffic"),
+      ],
+      [
+        "processor time of the [reader of calls](../explanation/calls.md#limits)",
+        "one core",
+        figures`${cpuShare.msPerSecond} ms in each second`,
+        "count for the project that they call",
+        test("src/reader/program/node-reader"),
+      ],
+      [
+        "memory for the connections whose calls are read",
+        size(readerMemoryBytes.connections),
+        "half of what the others leave",
+        "count for the project that they call",
+        test("src/reader/program/node-reader"),
+      ],
+      [
+        "exported histograms of calls",
+        callSeriesLimits.ofNode,
+        figures`${callSeriesLimits.ofProject}, and ${MAXIMUM_CALL_SERIES_OF_VM} for one VM`,
+        "count for the project that they call",
+        test("src/telemetry/guest/calls/call-inlet"),
       ],
       [
         "clients of published UDP ports",

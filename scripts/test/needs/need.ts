@@ -28,6 +28,7 @@ export type Need =
   | "s3-servers"
   | "shells"
   | "shop-image"
+  | "site-images"
   | "ssh-guest"
   | "stack-namespaces"
   | "systemd";

@@ -57,6 +57,11 @@ const PROVIDERS: Readonly<Record<Need, Provider>> = {
   "postgres-image": async () => (await import("#test/support/example-images.ts")).buildPostgresImage().then(() => ({})),
   "redis-image": async () => (await import("#test/support/example-images.ts")).buildRedisImage().then(() => ({})),
   "shop-image": async () => (await import("#test/support/example-images.ts")).buildShopImage().then(() => ({})),
+  async "site-images"() {
+    const images = await import("#test/support/site-images.ts");
+    for (const build of [images.buildDjangoImage, images.buildWordpressImage, images.buildMariadbImage]) await build();
+    return {};
+  },
   "ssh-guest": async () => (await import("#test/support/ssh-guest.ts")).downloadSshGuest().then(() => ({})),
   "stack-namespaces": async (cleanup) => (await import("./stack-namespaces.ts")).provideStackNamespaces(cleanup),
 };

@@ -110,6 +110,10 @@ export function createNodeNetworkHandler(ports: NodePorts): ServiceImpl<typeof N
     listAddressDrains: async () => ({ drains: [...(await localPlane.readAddressDrains())] }),
     readMemberUses: ({ vmId }, { values }) => localPlane.usesOf(vmId, callingNode(values)),
     readMemberHealth: ({ vmIds }) => ({ members: readMemberHealth(vmIds).map(healthToMessage) }),
+    claimCalls({ claims }, { values }) {
+      ports.callReader?.receiveClaims(callingNode(values), claims);
+      return {};
+    },
     async probePort({ vmId, port }, { signal }) {
       const { state, listeners } = await probeLocalPort(ports, vmId, parsePort(port), signal);
       return { state, ...(listeners && { listeners: { items: [...listeners] } }) };

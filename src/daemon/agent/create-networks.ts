@@ -6,7 +6,7 @@ import { PATH_MTU } from "#model/network/mtu.ts";
 import { createNetworkPlane } from "#network/create-network-plane.ts";
 import { createEdge } from "#network/edge/edge.ts";
 import type { EgressGuard } from "#network/egress/egress-guard.ts";
-import type { NetworkPlane } from "#network/network-plane.ts";
+import type { PlaneWithTaps } from "#network/guest-taps.ts";
 import { createSimulatedPlane, SIMULATED_KEY } from "#network/simulated-plane.ts";
 import { advertisedHostOf, readMachineAddresses } from "../addresses/advertised-address.ts";
 import { planOwnPorts } from "../addresses/own-ports.ts";
@@ -15,7 +15,7 @@ import type { StartEnvironment } from "../node-environment.ts";
 export async function createNetworks(
   environment: StartEnvironment,
   egressGuard: EgressGuard | undefined,
-): Promise<NetworkPlane> {
+): Promise<PlaneWithTaps> {
   const { config, nodeId } = environment;
   const ofApi = advertisedHostOf(undefined, config.node.bind.host, await readMachineAddresses());
   const host = config.network.tunnelAddress ?? (ofApi === "localhost" ? "127.0.0.1" : ofApi);

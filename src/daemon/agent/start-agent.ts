@@ -35,6 +35,7 @@ import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
 import { observePeers } from "../telemetry/observe-peers.ts";
 import { followDelivered } from "./follow-delivered.ts";
+import { readCalls } from "./read-calls.ts";
 import { receiveGuestTelemetry } from "./receive-guest-telemetry.ts";
 import type { NodeRuntime } from "./start-runtime.ts";
 
@@ -59,7 +60,7 @@ export interface NodeHost extends Pick<AgentOptions, "readUptimeMs"> {
   readonly readTotals: AgentOptions["readHostTotals"];
 }
 
-export type StartedAgent = Pick<LocalNode, "agent" | "backups" | "networks" | "peerRights">;
+export type StartedAgent = Pick<LocalNode, "agent" | "backups" | "callReader" | "networks" | "peerRights">;
 
 const AGENT_STOP_TIMEOUT_MS = 5_000;
 
@@ -111,7 +112,8 @@ export async function startAgent(
     (vmId) => link.server?.view().intents.get(vmId)?.value.project ?? agent.vms.find((vm) => vm.vmId === vmId)?.project,
   );
   const backups = startNodeBackups(environment, { ...parts, agent, objects }, lifecycle);
-  return { agent, backups, networks, peerRights: createPeerRights(link, agent) };
+  const callReader = readCalls(environment, { networks, objects, peers: link.peers }, lifecycle);
+  return { agent, backups, callReader, networks, peerRights: createPeerRights(link, agent) };
 }
 
 /** Starts the part of backups that needs this node's disks. */

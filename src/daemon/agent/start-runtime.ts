@@ -4,6 +4,7 @@ import { copyPortsOf } from "#config/schema.ts";
 import { join, resolve } from "node:path";
 import { createEgressGuard, type EgressGuard } from "#network/egress/egress-guard.ts";
 import { removeKillSwitch } from "#network/egress/kill-switch.ts";
+import type { PlaneWithTaps } from "#network/guest-taps.ts";
 import type { NetworkPlane, NetworkSupport } from "#network/network-plane.ts";
 import { readUptimeSeconds } from "#process/identity.ts";
 import { copyResolver, RESOLVER_REFRESH_MS } from "#process/jail/resolver-copy.ts";
@@ -21,7 +22,7 @@ export interface NodeRuntime {
   readonly runtime: Runtime;
   readonly capabilities: RuntimeCapabilities;
   /** It has been started. */
-  readonly networks: NetworkPlane;
+  readonly networks: PlaneWithTaps;
   readonly networkSupport: NetworkSupport;
   /** Undefined: nothing checks where guests connect. */
   readonly egressGuard: EgressGuard | undefined;

@@ -45,6 +45,7 @@ export interface OwnServer extends Pick<NodeRepository, "endGuestLease"> {
 export interface LocalNode {
   readonly agent: Agent;
   readonly networks: NetworkPlane;
+  readonly callReader: NodePorts["callReader"];
   readonly backups: NodeBackups;
   readonly peerRights: PeerRights;
   readonly doctor: Doctor;

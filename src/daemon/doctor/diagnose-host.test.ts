@@ -137,6 +137,12 @@ const cases: readonly (readonly [what: string, facts: Partial<HostFacts>, result
     "warning wireguard_missing",
     /modprobe wireguard/,
   ],
+  [
+    "a kernel without packet sockets",
+    { kernelFeatures: [{ name: "packet_sockets", result: { message: "Address family not supported by protocol" } }] },
+    "warning packet_sockets_missing",
+    /modprobe af_packet/,
+  ],
 ];
 test("a kernel without WireGuard is no problem if wireguard-go is there", () => {
   const kernelFeatures = [{ name: "wireguard", result: { message: "Unknown device type." } }] as const;

@@ -318,16 +318,27 @@ function judgeTunnelPorts({ tunnelPorts, runningNode }: HostFacts): Verdict {
   return warning("tunnel_port_taken", `UDP port ${taken} is in use, so private networks do not reach other nodes`, fix);
 }
 
-const modules = { vxlan: "vxlan", wireguard: "wireguard", nftables: "nf_tables", conntrack: "nft_ct" } as const;
+const modules = {
+  vxlan: "vxlan",
+  wireguard: "wireguard",
+  nftables: "nf_tables",
+  conntrack: "nft_ct",
+  packet_sockets: "af_packet",
+} as const;
+const effects: Partial<Record<KernelFeatureFact["name"], string>> = {
+  wireguard: "encrypted networks do not work",
+  packet_sockets: "the calls of guests are not read",
+};
 
 function judgeKernelFeature({ name, result }: KernelFeatureFact, { tools, appArmor }: HostFacts): Verdict {
   if (result === "works") return ok("the kernel has it");
   if (result === "untested") return skipped("a program is missing");
   if (name === "wireguard" && tools.some((tool) => tool.name === "wireguard-go" && "path" in tool.found))
     return ok("wireguard-go encrypts in place of the kernel, and needs much more CPU time; try `modprobe wireguard`");
-  const effect = name === "wireguard" ? "encrypted networks do not work" : "private networks do not work";
+  const effect = effects[name] ?? "private networks do not work";
   const fix = /not permitted/.test(result.message)
-    ? (appArmor.ownProfileProblem?.hint ?? "Give the node's container the capabilities NET_ADMIN and SYS_ADMIN.")
+    ? (appArmor.ownProfileProblem?.hint ??
+      "Give the node's container the capabilities NET_ADMIN, NET_RAW and SYS_ADMIN.")
     : `Load the module with \`modprobe ${modules[name]}\`, or install a kernel that has it.`;
   return warning(`${name}_missing`, `${effect}: ${result.message}`, fix);
 }

@@ -109,7 +109,7 @@ export interface AppArmorFacts {
 }
 
 export interface KernelFeatureFact {
-  readonly name: "vxlan" | "wireguard" | "nftables" | "conntrack";
+  readonly name: "vxlan" | "wireguard" | "nftables" | "conntrack" | "packet_sockets";
   /** `untested`: its tool is missing. */
   readonly result: "works" | "untested" | Problem;
 }

@@ -118,6 +118,7 @@ const optionalTools = {
   haproxy: "routes, published ports and health checks",
   wg: "encryption between nodes with the kernel's WireGuard",
   "wireguard-go": "encryption between nodes without the kernel's WireGuard",
+  perl: "routes, and the reading of calls",
   arping: "floating addresses",
   "mkfs.ext4": "volumes and disks with a path",
   xz: "images that are compressed with xz",
@@ -246,17 +247,19 @@ export function findConfined(text: string, programs: readonly string[]): readonl
   return programs.filter((program) => enforced.some((pattern) => matchesGlob(program, pattern)));
 }
 
+const [AF_PACKET, SOCK_RAW] = [17, 3];
 const kernelFeatures = {
   vxlan: ["ip", "link add probe type vxlan id 1 dstport 4789"],
   wireguard: ["ip", "link add probe type wireguard"],
   nftables: ["nft", "add table ip probe"],
   conntrack: ["nft", "add table ip probe; add chain ip probe rules; add rule ip probe rules ct state new accept"],
+  packet_sockets: ["perl", `-e socket(S,${AF_PACKET},${SOCK_RAW},0)||die("$!\\n")`],
 } as const;
 
 /** Tries each one in a new network namespace, which disappears with the command. */
 async function probeKernelFeatures(options: ProbeHostOptions): Promise<KernelFeatureFact[]> {
   const facts: KernelFeatureFact[] = [];
-  for (const name of ["vxlan", "wireguard", "nftables", "conntrack"] as const) {
+  for (const name of ["vxlan", "wireguard", "nftables", "conntrack", "packet_sockets"] as const) {
     const [tool, words] = kernelFeatures[name];
     const run = await runTool(options, tool, words.split(" "), ["unshare", "--net", "--"]);
     const [message = ""] = run?.stderr.trim().split("\n") ?? [];

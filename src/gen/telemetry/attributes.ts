@@ -16,6 +16,7 @@ export const attributes = {
   "blixard.call.parent": { type: "string", brief: "How the node has found the request that caused a call.", values: ["exact","guessed","meanwhile"] },
   "blixard.call.omitted": { type: "int", brief: "Further calls of a request, which have no span." },
   "blixard.call.phase": { type: "string", brief: "What a program waited for on a connection that cannot be read: `connect`, `handshake`, `wait` for the beginning of an answer, or `receive` for its rest." },
+  "blixard.network.reader.loss": { type: "string", brief: "What the reader of calls has lost.", values: ["packets","gap","malformed","memory","series","spans"] },
   "blixard.certificate.name": { type: "string", brief: "Name of the certificate in its project." },
   "blixard.certificate.order.reason": { type: "string", brief: "Why the certificate is ordered.", values: ["hosts","request","renewal"] },
   "blixard.certificate.order.result": { type: "string", brief: "How the order has ended.", values: ["issued","unanswered","unavailable","rate_limited","refused"] },

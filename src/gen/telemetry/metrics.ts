@@ -110,6 +110,20 @@ export const backupJobDuration = {
   buckets: [1,5,15,60,300,900,3600,14400],
 } as const;
 
+/** Times that the reader of calls has dropped something instead of delaying the traffic. */
+export const networkReaderLosses = {
+  name: "blixard.network.reader.losses",
+  prometheusName: "blixard_network_reader_losses_total",
+  instrument: "counter",
+  unit: "{loss}",
+  valueType: "int",
+  brief: "Times that the reader of calls has dropped something instead of delaying the traffic.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.network.reader.loss": { type: "string", requirement: "required", values: attributes["blixard.network.reader.loss"].values },
+  },
+} as const;
+
 /** Time that a guest waited on connections that use TLS or an unknown protocol. It is sent with the guest's resource, over OTLP only. */
 export const vmConnectionDuration = {
   name: "blixard.vm.connection.duration",

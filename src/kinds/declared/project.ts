@@ -90,6 +90,13 @@ export const projectKind = defineKind({
       pattern: /^(?!(content-(type|length|encoding)|host|te|connection|grpc-[\w.-]*|[\w.-]*-bin)=)[\w.-]+=[ -~]*$/i,
       expectation: "NAME=VALUE in ASCII, with a name that HTTP and gRPC do not set themselves",
     }),
+    calls: choiceField({
+      title: "Calls",
+      summary: "Whether nodes read the requests and queries of the project's guests from their traffic",
+      otherwise: "on",
+      choices: ["on", "off"],
+      default: undefined,
+    }),
   },
   changeable: [
     "maxVms",
@@ -103,6 +110,7 @@ export const projectKind = defineKind({
     "otlpEndpoint",
     "otlpProtocol",
     "otlpHeaders",
+    "calls",
   ],
   secretPurposes: { otlpHeaders: "otlp-header" },
   normalize(spec) {
@@ -195,5 +203,16 @@ export const exportingProjectKind: DerivedKind<Metadata> = {
     const { id, name, generation } = object.metadata;
     const hasDestination = isMessage(object, ProjectSchema) && object.spec?.otlpEndpoint !== "";
     return hasDestination ? create(MetadataSchema, { id, name, generation }) : undefined;
+  },
+};
+
+/** Every node knows which projects have turned the reading of calls off, before it gets their first guest. */
+export const unreadProjectKind: DerivedKind<Metadata> = {
+  name: "unread-project",
+  schema: MetadataSchema,
+  deriveFromObject(object) {
+    const { id, name } = object.metadata;
+    const isOff = isMessage(object, ProjectSchema) && object.spec?.calls === "off";
+    return isOff ? create(MetadataSchema, { id, name }) : undefined;
   },
 };

@@ -1,8 +1,8 @@
 /**
  * The line that the proxy writes when a request has ended: its format, and its meaning. Pure.
  *
- *   END_TIME DURATION SAMPLE|HOST|PATH BACKEND SERVER ROUTE SCHEME METHOD STATUS GRPC_STATUS TERMINATION ATTEMPTS
- *                     └─ its details ┘ └──────────────────────────────── its kind ──────────────────────────────┘
+ *   END_TIME DURATION SAMPLE|PORT|HOST|PATH BACKEND SERVER ROUTE SCHEME METHOD STATUS GRPC_STATUS TERMINATION ATTEMPTS
+ *                     └─── its details ───┘ └──────────────────────────────── its kind ──────────────────────────────┘
  *
  * Most requests are of a few kinds, so the reader parses each kind only once, and the details only for a span. A value that
  * is missing is `-`. The query is never recorded, because it often has credentials.
@@ -52,6 +52,8 @@ export interface RequestDetails {
   readonly host: string | undefined;
   /** As the client has sent it, also if the route strips its prefix. */
   readonly path: string | undefined;
+  /** The proxy has called the VM from this port. */
+  readonly sourcePort: number | undefined;
 }
 
 /** The details of a request of which the proxy knows none. */
@@ -70,7 +72,7 @@ const SILENT_SIDES = new Map([
 export function planRecordFormat(scheme: string, route: string): string {
   // When a request has ended, `method` no longer knows PATCH. With `%HM`, a client could make the line long.
   const method = "capture.req.method,bytes(0,8)";
-  const details = `%[var(txn.sample)]|${ofStranger("var(txn.host)", 253)}|${ofStranger("var(txn.path)", 256)}`;
+  const details = `%[var(txn.sample)]|:%[bc_src_port]|${ofStranger("var(txn.host)", 253)}|${ofStranger("var(txn.path)", 256)}`;
   const kind = `%b %s %[${route}] ${scheme} %[${method}] %ST %[var(${GRPC_STATUS})] %ts %[var(${ATTEMPTS})]`;
   return `%[date(0,us)] %Ta ${details} ${kind}`;
 }
@@ -173,7 +175,9 @@ export function parseDetails(text: string): RequestDetails {
     .slice(1)
     .slice(-2)
     .map((field) => decode(field) || undefined);
-  return { sample: parseSample(fields), host, path };
+  // The colon tells the port from the last field of a sample, because the records of an older proxy lack it.
+  const sourcePort = Number(/^:(\d+)$/.exec(fields.at(-3) ?? "")?.[1]) || undefined;
+  return { sample: parseSample(fields), host, path, sourcePort };
 }
 
 function parseSample(fields: readonly string[]): RequestSample | undefined {

@@ -24,12 +24,14 @@ interface TableReading {
 }
 
 interface LinkReading {
+  readonly index: number;
   readonly isUp: boolean;
   readonly alias: string | undefined;
 }
 
 const linksSchema = z.array(
   z.object({
+    ifindex: z.number(),
     ifname: z.string(),
     flags: z.array(z.string()),
     ifalias: z.optional(z.string()),
@@ -65,9 +67,9 @@ export async function readLinks(tools: NetworkTools): Promise<RouterReading["lin
 
 function parseLinks(json: string): RouterReading["links"] {
   return new Map(
-    parseJson(linksSchema, json, refuseOutputOf("ip")).map(({ ifname, flags, ifalias }) => [
+    parseJson(linksSchema, json, refuseOutputOf("ip")).map(({ ifindex, ifname, flags, ifalias }) => [
       ifname,
-      { isUp: flags.includes("UP"), alias: ifalias },
+      { index: ifindex, isUp: flags.includes("UP"), alias: ifalias },
     ]),
   );
 }

@@ -63,6 +63,8 @@ export interface Router extends RouterOptions {
   readonly locals: Map<string, NetworkMember>;
   /** The taps by the name of the interface. */
   readonly taps: Map<string, TapState>;
+  /** Counts the taps that were connected or removed. A new tap has the name of the old one, but another index. */
+  tapChanges: number;
   /** Interfaces that somebody has deleted under a running guest. */
   readonly lostTaps: Set<string>;
   readonly targets: ServiceTargets;
@@ -84,6 +86,7 @@ export async function openRouter(options: RouterOptions, isAdopted: boolean): Pr
     entries: new Map(),
     locals: new Map(),
     taps: new Map(taps.map(([name, { isUp }]) => [name, isUp ? "connected" : "waiting"])),
+    tapChanges: 0,
     lostTaps: new Set(),
     targets: createServiceTargets(Math.floor(options.random() * GENERATIONS)),
     resets: createConnectionResets(options),
@@ -223,6 +226,7 @@ export async function connectTap(router: Router, member: NetworkMember, handOver
     });
   }
   taps.set(name, member.nodeId === router.view().nodeId ? "connected" : "arrived");
+  router.tapChanges++;
   await namespace.ip([...planTap(member, router.view().network), ...reroute(router, member.id)]);
 }
 
@@ -232,6 +236,7 @@ export async function removeTap(router: Router, vmId: string): Promise<void> {
   if (!router.taps.delete(name)) return;
   // The runtime may have failed to create it. The route comes first, so it is right in any case.
   await succeeds(router.namespace.ip([...reroute(router, vmId), `link delete dev ${name}`]));
+  router.tapChanges++;
 }
 
 export async function saveConnections(router: Router, { address }: NetworkMember): Promise<HandOver> {

@@ -4,6 +4,7 @@ import type { Clock } from "#base/clock.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { createTokenBucket, type TokenBucket } from "#base/token-bucket.ts";
 import type { TraceContext } from "#base/trace-context.ts";
+import { maskPath } from "#calls/shapes/mask-path.ts";
 import type { RequestResult } from "#model/network/traffic.ts";
 import { SLOW_REQUEST_MS } from "#model/telemetry/trace-search.ts";
 import { ownerAttributes } from "#model/telemetry/vm-attributes.ts";
@@ -87,7 +88,7 @@ export function createRequestSpans({ nodeId, clock, tasks, recordSpans, onDroppe
   ): TraceContext | undefined {
     if (!isSampled(details) && !isExample && !admitsWithoutSample(source, durationMs)) return undefined;
     const { kind, counted, tally, isRepeated = false } = source;
-    const { sample, host, path } = parseDetails(copyOf(details));
+    const { sample, host, path, sourcePort } = parseDetails(copyOf(details));
     const route = counted.service.routes.find(({ name }) => name === kind.routeName);
     const context = {
       traceId: sample?.context.traceId ?? randomBytes(16).toString("hex"),
@@ -104,6 +105,7 @@ export function createRequestSpans({ nodeId, clock, tasks, recordSpans, onDroppe
       failure: isRepeated ? REPEATED_TEXT : failureTexts[kind.result],
       caller: sample?.caller,
       isExample,
+      sourcePort,
       attributes: {
         "http.request.method": kind.method,
         "http.route": route?.path,
@@ -111,7 +113,7 @@ export function createRequestSpans({ nodeId, clock, tasks, recordSpans, onDroppe
         "rpc.status_code": kind.grpcStatus,
         "error.type": errorTypeOf(kind),
         "url.scheme": kind.scheme,
-        "url.path": path ?? "",
+        "url.path": maskPath(path ?? "") ?? "",
         "server.address": host,
         "server.port": sample?.serverPort,
         "client.address": sample?.clientAddress,

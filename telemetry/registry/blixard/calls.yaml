@@ -32,6 +32,28 @@ groups:
         stability: development
         brief: "What a program waited for on a connection that cannot be read: `connect`, `handshake`, `wait` for the beginning of an answer, or `receive` for its rest."
         examples: ["wait"]
+      - id: blixard.network.reader.loss
+        stability: development
+        brief: What the reader of calls has lost.
+        type:
+          members:
+            - { id: packets, value: packets, stability: development, brief: "Copies of packets, because the reader was behind or the project had used its share." }
+            - { id: gap, value: gap, stability: development, brief: "Its place in a connection, because packets were missing or cut, or in all connections, because it has restarted." }
+            - { id: malformed, value: malformed, stability: development, brief: "Its place in a connection, because the bytes did not follow the protocol." }
+            - { id: memory, value: memory, stability: development, brief: "A connection, because the project had used its share of the memory." }
+            - { id: series, value: series, stability: development, brief: "The endpoint or statement of a call, which was counted without it." }
+            - { id: spans, value: spans, stability: development, brief: "The spans of a slow, failed or sampled request, which was still counted." }
+
+  - id: metric.blixard.network.reader.losses
+    type: metric
+    metric_name: blixard.network.reader.losses
+    stability: development
+    brief: Times that the reader of calls has dropped something instead of delaying the traffic.
+    instrument: counter
+    unit: "{loss}"
+    attributes:
+      - { ref: blixard.project.name, requirement_level: required }
+      - { ref: blixard.network.reader.loss, requirement_level: required }
 
   - id: span.blixard.vm.connection
     type: span

@@ -66,7 +66,7 @@ groups:
     brief: A request to a route, as the edge sees it, or to a guest, as its node has read it. It goes where the telemetry of the project's guests goes.
     note: >
       A guest's span has a caller, and its resource names the VM. At the edge, the span's name is the method and the route's
-      path, and `url.path` has the first 256 bytes of the request's own, or is
+      path, and `url.path` has the first 256 bytes of the request's own, without what looks like a token, or is
       empty if the proxy has no record of the request. A failed or slow request that was not sampled has nothing about its
       client. An attempt that the proxy has repeated has a failed span of its own.
     annotations:

@@ -13,7 +13,111 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/network.proto.
  */
 export const file_blixard_node_v1_network: GenFile = /*@__PURE__*/
-  fileDesc("Ch1ibGl4YXJkL25vZGUvdjEvbmV0d29yay5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIvEDCg1OZXR3b3JrTWVtYmVyEg0KBXZtX2lkGAEgASgJEhIKCm5ldHdvcmtfaWQYAiABKAkSDAoEbmFtZRgDIAEoCRIPCgdhbGlhc2VzGB4gAygJEjoKBmxhYmVscxgEIAMoCzIqLmJsaXhhcmQubm9kZS52MS5OZXR3b3JrTWVtYmVyLkxhYmVsc0VudHJ5Eg8KB2FkZHJlc3MYBSABKAkSDwoHbm9kZV9pZBgGIAEoCRINCgVlcG9jaBgHIAEoBBIUCgxuZXh0X25vZGVfaWQYCCABKAkSEAoIaXNfcmVhZHkYCSABKAgSGwoTcGFzc2luZ19zZXJ2aWNlX2lkcxgKIAMoCRIbChNmYWlsaW5nX3NlcnZpY2VfaWRzGAsgAygJEhEKCWhhc19tb3ZlZBgMIAEoCBIQCghzdGF5c191cBgNIAEoCBIiCgVvd25lchgOIAEoCzITLmJsaXhhcmQudjEuVm1Pd25lchIYChBidXN5X3NlcnZpY2VfaWRzGA8gAygJEhEKCWhhc19lbmRlZBgQIAEoCBIXCg9oYXNfZmFpbGVkX292ZXIYESABKAgSEQoJaXNfZm9ybWVyGBIgASgIGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEi1QEKC1B1YmxpY2F0aW9uEg0KBXZtX2lkGAEgASgJEg8KB3ZtX25hbWUYAiABKAkSDwoHcHJvamVjdBgDIAEoCRISCgpuZXR3b3JrX2lkGAQgASgJEg8KB25vZGVfaWQYBSABKAkSFAoMbm9kZV9hZGRyZXNzGAYgASgJEigKBXBvcnRzGAcgAygLMhkuYmxpeGFyZC52MS5QdWJsaXNoZWRQb3J0EjAKC293bl9uZXR3b3JrGAggASgLMhsuYmxpeGFyZC5ub2RlLnYxLk93bk5ldHdvcmsiXAoKT3duTmV0d29yaxIRCgl0dW5uZWxfaWQYASABKA0SDgoGZWdyZXNzGAIgASgIEhUKDWVncmVzc19yYW5nZXMYAyADKAkSFAoMaXNfZW5jcnlwdGVkGAQgASgIItwBCgtOZXR3b3JrUGVlchIPCgdub2RlX2lkGAEgASgJEg8KB2FkZHJlc3MYAiABKAkSDAoEcG9ydBgDIAEoDRIdChV3aXJlX2d1YXJkX3B1YmxpY19rZXkYBCABKAkSFwoPd2lyZV9ndWFyZF9wb3J0GAUgASgNEhIKCmlzX2hlYWx0aHkYBiABKAgSFgoOaG9zdF9hZGRyZXNzZXMYByADKAkSEwoLYXBpX2FkZHJlc3MYCCABKAkSFgoJbXR1X2J5dGVzGAkgASgNSACIAQFCDAoKX210dV9ieXRlcyJxCg1Ob2RlQWRkcmVzc2VzEhEKCWFkZHJlc3NlcxgBIAMoCRIUCgx0dW5uZWxfcG9ydHMYAiADKA0SNwoPcm91dGVfbGlzdGVuZXJzGAMgAygLMh4uYmxpeGFyZC5ub2RlLnYxLlJvdXRlTGlzdGVuZXIiPgoNUm91dGVMaXN0ZW5lchIOCgZzY2hlbWUYASABKAkSDwoHYWRkcmVzcxgCIAEoCRIMCgRwb3J0GAMgASgNIigKElJlYWROZXR3b3JrUmVxdWVzdBISCgpuZXR3b3JrX2lkGAEgASgJIscBChNSZWFkTmV0d29ya1Jlc3BvbnNlEg8KB3ByZXNlbnQYASABKAgSEAoIcHJvYmxlbXMYAiADKAkSKAoFZmxvd3MYAyADKAsyGS5ibGl4YXJkLm5vZGUudjEuU2VlbkZsb3cSFAoMaXNfdHJ1bmNhdGVkGAQgASgIEjEKBXBhdGhzGAUgAygLMiIuYmxpeGFyZC5ub2RlLnYxLlByb2JlUGF0aFJlc3BvbnNlEhoKEmZsb2F0aW5nX2FkZHJlc3NlcxgGIAMoCSKLAQoIU2VlbkZsb3cSFgoOc291cmNlX2FkZHJlc3MYASABKAkSFgoOdGFyZ2V0X2FkZHJlc3MYAiABKAkSEAoIcHJvdG9jb2wYAyABKAkSDAoEcG9ydBgEIAEoDRIPCgd2ZXJkaWN0GAUgASgJEg8KB3BhY2tldHMYBiABKAESDQoFYnl0ZXMYByABKAEiNwoQUHJvYmVQYXRoUmVxdWVzdBISCgpuZXR3b3JrX2lkGAEgASgJEg8KB25vZGVfaWQYAiABKAkiRAoRUHJvYmVQYXRoUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoCRINCgVzdGF0ZRgCIAEoCRIPCgdtZXNzYWdlGAMgASgJIjsKFlByb2JlQ2hhbGxlbmdlc1JlcXVlc3QSDQoFaG9zdHMYASADKAkSEgoKdGh1bWJwcmludBgCIAEoCSI7ChdQcm9iZUNoYWxsZW5nZXNSZXNwb25zZRIUCgdwcm9ibGVtGAEgASgJSACIAQFCCgoIX3Byb2JsZW0iGgoYTGlzdEFkZHJlc3NEcmFpbnNSZXF1ZXN0IkoKGUxpc3RBZGRyZXNzRHJhaW5zUmVzcG9uc2USLQoGZHJhaW5zGAEgAygLMh0uYmxpeGFyZC5ub2RlLnYxLkFkZHJlc3NEcmFpbiJMCgxBZGRyZXNzRHJhaW4SDwoHYWRkcmVzcxgBIAEoCRIRCgloYXNfbW92ZWQYAiABKAgSGAoQY29ubmVjdGlvbl9jb3VudBgDIAEoDSImChVSZWFkTWVtYmVyVXNlc1JlcXVlc3QSDQoFdm1faWQYASABKAkiQAoWUmVhZE1lbWJlclVzZXNSZXNwb25zZRIRCglpc19tZW1iZXIYASABKAgSEwoLaW5fcHJvZ3Jlc3MYAiABKA0iKQoXUmVhZE1lbWJlckhlYWx0aFJlcXVlc3QSDgoGdm1faWRzGAEgAygJIkoKGFJlYWRNZW1iZXJIZWFsdGhSZXNwb25zZRIuCgdtZW1iZXJzGAEgAygLMh0uYmxpeGFyZC5ub2RlLnYxLk1lbWJlckhlYWx0aCKWAQoMTWVtYmVySGVhbHRoEg0KBXZtX2lkGAEgASgJEhAKCGlzX3JlYWR5GAIgASgIEhsKE3Bhc3Npbmdfc2VydmljZV9pZHMYAyADKAkSGwoTZmFpbGluZ19zZXJ2aWNlX2lkcxgEIAMoCRIYChBidXN5X3NlcnZpY2VfaWRzGAUgAygJEhEKCWhhc19lbmRlZBgGIAEoCCJIChRSZWFkTGlzdGVuZXJzUmVxdWVzdBIwCglsaXN0ZW5lcnMYASADKAsyHS5ibGl4YXJkLm5vZGUudjEuSG9zdExpc3RlbmVyIkkKDEhvc3RMaXN0ZW5lchIQCghwcm90b2NvbBgBIAEoCRIUCgxob3N0X2FkZHJlc3MYAiABKAkSEQoJaG9zdF9wb3J0GAMgASgNIkcKFVJlYWRMaXN0ZW5lcnNSZXNwb25zZRIuCgZzdGF0ZXMYASADKAsyHi5ibGl4YXJkLm5vZGUudjEuTGlzdGVuZXJTdGF0ZSIsCg1MaXN0ZW5lclN0YXRlEgwKBGtpbmQYASABKAkSDQoFY2F1c2UYAiABKAkiLwoQUHJvYmVQb3J0UmVxdWVzdBINCgV2bV9pZBgBIAEoCRIMCgRwb3J0GAIgASgNIlYKEVByb2JlUG9ydFJlc3BvbnNlEg0KBXN0YXRlGAEgASgJEjIKCWxpc3RlbmVycxgCIAEoCzIfLmJsaXhhcmQubm9kZS52MS5HdWVzdExpc3RlbmVycyI/Cg5HdWVzdExpc3RlbmVycxItCgVpdGVtcxgBIAMoCzIeLmJsaXhhcmQubm9kZS52MS5HdWVzdExpc3RlbmVyIi8KDUd1ZXN0TGlzdGVuZXISDAoEcG9ydBgBIAEoDRIQCghpc19sb2NhbBgCIAEoCDLcBgoSTm9kZU5ldHdvcmtTZXJ2aWNlEmAKC1JlYWROZXR3b3JrEiMuYmxpeGFyZC5ub2RlLnYxLlJlYWROZXR3b3JrUmVxdWVzdBokLmJsaXhhcmQubm9kZS52MS5SZWFkTmV0d29ya1Jlc3BvbnNlIgb6yhgCCAYSWgoJUHJvYmVQYXRoEiEuYmxpeGFyZC5ub2RlLnYxLlByb2JlUGF0aFJlcXVlc3QaIi5ibGl4YXJkLm5vZGUudjEuUHJvYmVQYXRoUmVzcG9uc2UiBvrKGAIIBhJsCg9Qcm9iZUNoYWxsZW5nZXMSJy5ibGl4YXJkLm5vZGUudjEuUHJvYmVDaGFsbGVuZ2VzUmVxdWVzdBooLmJsaXhhcmQubm9kZS52MS5Qcm9iZUNoYWxsZW5nZXNSZXNwb25zZSIG+soYAggGEloKCVByb2JlUG9ydBIhLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBvcnRSZXF1ZXN0GiIuYmxpeGFyZC5ub2RlLnYxLlByb2JlUG9ydFJlc3BvbnNlIgb6yhgCCAYSaAoNUmVhZExpc3RlbmVycxIlLmJsaXhhcmQubm9kZS52MS5SZWFkTGlzdGVuZXJzUmVxdWVzdBomLmJsaXhhcmQubm9kZS52MS5SZWFkTGlzdGVuZXJzUmVzcG9uc2UiCPrKGAQIBhgBEnQKEUxpc3RBZGRyZXNzRHJhaW5zEikuYmxpeGFyZC5ub2RlLnYxLkxpc3RBZGRyZXNzRHJhaW5zUmVxdWVzdBoqLmJsaXhhcmQubm9kZS52MS5MaXN0QWRkcmVzc0RyYWluc1Jlc3BvbnNlIgj6yhgECAYYARJrCg5SZWFkTWVtYmVyVXNlcxImLmJsaXhhcmQubm9kZS52MS5SZWFkTWVtYmVyVXNlc1JlcXVlc3QaJy5ibGl4YXJkLm5vZGUudjEuUmVhZE1lbWJlclVzZXNSZXNwb25zZSII+soYBAgFGAEScQoQUmVhZE1lbWJlckhlYWx0aBIoLmJsaXhhcmQubm9kZS52MS5SZWFkTWVtYmVySGVhbHRoUmVxdWVzdBopLmJsaXhhcmQubm9kZS52MS5SZWFkTWVtYmVySGVhbHRoUmVzcG9uc2UiCPrKGAQIBRgBYgZwcm90bzM", [file_blixard_v1_method_rules, file_blixard_v1_vm]);
+  fileDesc("Ch1ibGl4YXJkL25vZGUvdjEvbmV0d29yay5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIj8KEUNsYWltQ2FsbHNSZXF1ZXN0EioKBmNsYWltcxgBIAMoCzIaLmJsaXhhcmQubm9kZS52MS5DYWxsQ2xhaW0iFAoSQ2xhaW1DYWxsc1Jlc3BvbnNlIvoBCglDYWxsQ2xhaW0SEAoIdHJhY2VfaWQYASABKAkSDwoHc3Bhbl9pZBgCIAEoCRISCgpuZXR3b3JrX2lkGAMgASgJEhYKDmNsaWVudF9hZGRyZXNzGAQgASgJEhMKC2NsaWVudF9wb3J0GAUgASgNEhYKDnNlcnZlcl9hZGRyZXNzGAYgASgJEhMKC3NlcnZlcl9wb3J0GAcgASgNEhAKCHByb3RvY29sGAggASgJEhUKDXN0YXJ0X3RpbWVfbXMYCSABKAESEwoLZHVyYXRpb25fbXMYCiABKAESDgoGbWV0aG9kGAsgASgJEg4KBnN0YXR1cxgMIAEoCSLxAwoNTmV0d29ya01lbWJlchINCgV2bV9pZBgBIAEoCRISCgpuZXR3b3JrX2lkGAIgASgJEgwKBG5hbWUYAyABKAkSDwoHYWxpYXNlcxgeIAMoCRI6CgZsYWJlbHMYBCADKAsyKi5ibGl4YXJkLm5vZGUudjEuTmV0d29ya01lbWJlci5MYWJlbHNFbnRyeRIPCgdhZGRyZXNzGAUgASgJEg8KB25vZGVfaWQYBiABKAkSDQoFZXBvY2gYByABKAQSFAoMbmV4dF9ub2RlX2lkGAggASgJEhAKCGlzX3JlYWR5GAkgASgIEhsKE3Bhc3Npbmdfc2VydmljZV9pZHMYCiADKAkSGwoTZmFpbGluZ19zZXJ2aWNlX2lkcxgLIAMoCRIRCgloYXNfbW92ZWQYDCABKAgSEAoIc3RheXNfdXAYDSABKAgSIgoFb3duZXIYDiABKAsyEy5ibGl4YXJkLnYxLlZtT3duZXISGAoQYnVzeV9zZXJ2aWNlX2lkcxgPIAMoCRIRCgloYXNfZW5kZWQYECABKAgSFwoPaGFzX2ZhaWxlZF9vdmVyGBEgASgIEhEKCWlzX2Zvcm1lchgSIAEoCBotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBItUBCgtQdWJsaWNhdGlvbhINCgV2bV9pZBgBIAEoCRIPCgd2bV9uYW1lGAIgASgJEg8KB3Byb2plY3QYAyABKAkSEgoKbmV0d29ya19pZBgEIAEoCRIPCgdub2RlX2lkGAUgASgJEhQKDG5vZGVfYWRkcmVzcxgGIAEoCRIoCgVwb3J0cxgHIAMoCzIZLmJsaXhhcmQudjEuUHVibGlzaGVkUG9ydBIwCgtvd25fbmV0d29yaxgIIAEoCzIbLmJsaXhhcmQubm9kZS52MS5Pd25OZXR3b3JrIlwKCk93bk5ldHdvcmsSEQoJdHVubmVsX2lkGAEgASgNEg4KBmVncmVzcxgCIAEoCBIVCg1lZ3Jlc3NfcmFuZ2VzGAMgAygJEhQKDGlzX2VuY3J5cHRlZBgEIAEoCCLcAQoLTmV0d29ya1BlZXISDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEgwKBHBvcnQYAyABKA0SHQoVd2lyZV9ndWFyZF9wdWJsaWNfa2V5GAQgASgJEhcKD3dpcmVfZ3VhcmRfcG9ydBgFIAEoDRISCgppc19oZWFsdGh5GAYgASgIEhYKDmhvc3RfYWRkcmVzc2VzGAcgAygJEhMKC2FwaV9hZGRyZXNzGAggASgJEhYKCW10dV9ieXRlcxgJIAEoDUgAiAEBQgwKCl9tdHVfYnl0ZXMicQoNTm9kZUFkZHJlc3NlcxIRCglhZGRyZXNzZXMYASADKAkSFAoMdHVubmVsX3BvcnRzGAIgAygNEjcKD3JvdXRlX2xpc3RlbmVycxgDIAMoCzIeLmJsaXhhcmQubm9kZS52MS5Sb3V0ZUxpc3RlbmVyIj4KDVJvdXRlTGlzdGVuZXISDgoGc2NoZW1lGAEgASgJEg8KB2FkZHJlc3MYAiABKAkSDAoEcG9ydBgDIAEoDSIoChJSZWFkTmV0d29ya1JlcXVlc3QSEgoKbmV0d29ya19pZBgBIAEoCSLHAQoTUmVhZE5ldHdvcmtSZXNwb25zZRIPCgdwcmVzZW50GAEgASgIEhAKCHByb2JsZW1zGAIgAygJEigKBWZsb3dzGAMgAygLMhkuYmxpeGFyZC5ub2RlLnYxLlNlZW5GbG93EhQKDGlzX3RydW5jYXRlZBgEIAEoCBIxCgVwYXRocxgFIAMoCzIiLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBhdGhSZXNwb25zZRIaChJmbG9hdGluZ19hZGRyZXNzZXMYBiADKAkiiwEKCFNlZW5GbG93EhYKDnNvdXJjZV9hZGRyZXNzGAEgASgJEhYKDnRhcmdldF9hZGRyZXNzGAIgASgJEhAKCHByb3RvY29sGAMgASgJEgwKBHBvcnQYBCABKA0SDwoHdmVyZGljdBgFIAEoCRIPCgdwYWNrZXRzGAYgASgBEg0KBWJ5dGVzGAcgASgBIjcKEFByb2JlUGF0aFJlcXVlc3QSEgoKbmV0d29ya19pZBgBIAEoCRIPCgdub2RlX2lkGAIgASgJIkQKEVByb2JlUGF0aFJlc3BvbnNlEg8KB25vZGVfaWQYASABKAkSDQoFc3RhdGUYAiABKAkSDwoHbWVzc2FnZRgDIAEoCSI7ChZQcm9iZUNoYWxsZW5nZXNSZXF1ZXN0Eg0KBWhvc3RzGAEgAygJEhIKCnRodW1icHJpbnQYAiABKAkiOwoXUHJvYmVDaGFsbGVuZ2VzUmVzcG9uc2USFAoHcHJvYmxlbRgBIAEoCUgAiAEBQgoKCF9wcm9ibGVtIhoKGExpc3RBZGRyZXNzRHJhaW5zUmVxdWVzdCJKChlMaXN0QWRkcmVzc0RyYWluc1Jlc3BvbnNlEi0KBmRyYWlucxgBIAMoCzIdLmJsaXhhcmQubm9kZS52MS5BZGRyZXNzRHJhaW4iTAoMQWRkcmVzc0RyYWluEg8KB2FkZHJlc3MYASABKAkSEQoJaGFzX21vdmVkGAIgASgIEhgKEGNvbm5lY3Rpb25fY291bnQYAyABKA0iJgoVUmVhZE1lbWJlclVzZXNSZXF1ZXN0Eg0KBXZtX2lkGAEgASgJIkAKFlJlYWRNZW1iZXJVc2VzUmVzcG9uc2USEQoJaXNfbWVtYmVyGAEgASgIEhMKC2luX3Byb2dyZXNzGAIgASgNIikKF1JlYWRNZW1iZXJIZWFsdGhSZXF1ZXN0Eg4KBnZtX2lkcxgBIAMoCSJKChhSZWFkTWVtYmVySGVhbHRoUmVzcG9uc2USLgoHbWVtYmVycxgBIAMoCzIdLmJsaXhhcmQubm9kZS52MS5NZW1iZXJIZWFsdGgilgEKDE1lbWJlckhlYWx0aBINCgV2bV9pZBgBIAEoCRIQCghpc19yZWFkeRgCIAEoCBIbChNwYXNzaW5nX3NlcnZpY2VfaWRzGAMgAygJEhsKE2ZhaWxpbmdfc2VydmljZV9pZHMYBCADKAkSGAoQYnVzeV9zZXJ2aWNlX2lkcxgFIAMoCRIRCgloYXNfZW5kZWQYBiABKAgiSAoUUmVhZExpc3RlbmVyc1JlcXVlc3QSMAoJbGlzdGVuZXJzGAEgAygLMh0uYmxpeGFyZC5ub2RlLnYxLkhvc3RMaXN0ZW5lciJJCgxIb3N0TGlzdGVuZXISEAoIcHJvdG9jb2wYASABKAkSFAoMaG9zdF9hZGRyZXNzGAIgASgJEhEKCWhvc3RfcG9ydBgDIAEoDSJHChVSZWFkTGlzdGVuZXJzUmVzcG9uc2USLgoGc3RhdGVzGAEgAygLMh4uYmxpeGFyZC5ub2RlLnYxLkxpc3RlbmVyU3RhdGUiLAoNTGlzdGVuZXJTdGF0ZRIMCgRraW5kGAEgASgJEg0KBWNhdXNlGAIgASgJIi8KEFByb2JlUG9ydFJlcXVlc3QSDQoFdm1faWQYASABKAkSDAoEcG9ydBgCIAEoDSJWChFQcm9iZVBvcnRSZXNwb25zZRINCgVzdGF0ZRgBIAEoCRIyCglsaXN0ZW5lcnMYAiABKAsyHy5ibGl4YXJkLm5vZGUudjEuR3Vlc3RMaXN0ZW5lcnMiPwoOR3Vlc3RMaXN0ZW5lcnMSLQoFaXRlbXMYASADKAsyHi5ibGl4YXJkLm5vZGUudjEuR3Vlc3RMaXN0ZW5lciIvCg1HdWVzdExpc3RlbmVyEgwKBHBvcnQYASABKA0SEAoIaXNfbG9jYWwYAiABKAgyvQcKEk5vZGVOZXR3b3JrU2VydmljZRJgCgtSZWFkTmV0d29yaxIjLmJsaXhhcmQubm9kZS52MS5SZWFkTmV0d29ya1JlcXVlc3QaJC5ibGl4YXJkLm5vZGUudjEuUmVhZE5ldHdvcmtSZXNwb25zZSIG+soYAggGEloKCVByb2JlUGF0aBIhLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBhdGhSZXF1ZXN0GiIuYmxpeGFyZC5ub2RlLnYxLlByb2JlUGF0aFJlc3BvbnNlIgb6yhgCCAYSbAoPUHJvYmVDaGFsbGVuZ2VzEicuYmxpeGFyZC5ub2RlLnYxLlByb2JlQ2hhbGxlbmdlc1JlcXVlc3QaKC5ibGl4YXJkLm5vZGUudjEuUHJvYmVDaGFsbGVuZ2VzUmVzcG9uc2UiBvrKGAIIBhJaCglQcm9iZVBvcnQSIS5ibGl4YXJkLm5vZGUudjEuUHJvYmVQb3J0UmVxdWVzdBoiLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBvcnRSZXNwb25zZSIG+soYAggGEmgKDVJlYWRMaXN0ZW5lcnMSJS5ibGl4YXJkLm5vZGUudjEuUmVhZExpc3RlbmVyc1JlcXVlc3QaJi5ibGl4YXJkLm5vZGUudjEuUmVhZExpc3RlbmVyc1Jlc3BvbnNlIgj6yhgECAYYARJ0ChFMaXN0QWRkcmVzc0RyYWlucxIpLmJsaXhhcmQubm9kZS52MS5MaXN0QWRkcmVzc0RyYWluc1JlcXVlc3QaKi5ibGl4YXJkLm5vZGUudjEuTGlzdEFkZHJlc3NEcmFpbnNSZXNwb25zZSII+soYBAgGGAESawoOUmVhZE1lbWJlclVzZXMSJi5ibGl4YXJkLm5vZGUudjEuUmVhZE1lbWJlclVzZXNSZXF1ZXN0GicuYmxpeGFyZC5ub2RlLnYxLlJlYWRNZW1iZXJVc2VzUmVzcG9uc2UiCPrKGAQIBRgBEnEKEFJlYWRNZW1iZXJIZWFsdGgSKC5ibGl4YXJkLm5vZGUudjEuUmVhZE1lbWJlckhlYWx0aFJlcXVlc3QaKS5ibGl4YXJkLm5vZGUudjEuUmVhZE1lbWJlckhlYWx0aFJlc3BvbnNlIgj6yhgECAUYARJfCgpDbGFpbUNhbGxzEiIuYmxpeGFyZC5ub2RlLnYxLkNsYWltQ2FsbHNSZXF1ZXN0GiMuYmxpeGFyZC5ub2RlLnYxLkNsYWltQ2FsbHNSZXNwb25zZSII+soYBAgFGAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_blixard_v1_vm]);
+
+/**
+ * @generated from message blixard.node.v1.ClaimCallsRequest
+ */
+export type ClaimCallsRequest = Message<"blixard.node.v1.ClaimCallsRequest"> & {
+  /**
+   * @generated from field: repeated blixard.node.v1.CallClaim claims = 1;
+   */
+  claims: CallClaim[];
+};
+
+/**
+ * Describes the message blixard.node.v1.ClaimCallsRequest.
+ * Use `create(ClaimCallsRequestSchema)` to create a new message.
+ */
+export const ClaimCallsRequestSchema: GenMessage<ClaimCallsRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_network, 0);
+
+/**
+ * @generated from message blixard.node.v1.ClaimCallsResponse
+ */
+export type ClaimCallsResponse = Message<"blixard.node.v1.ClaimCallsResponse"> & {
+};
+
+/**
+ * Describes the message blixard.node.v1.ClaimCallsResponse.
+ * Use `create(ClaimCallsResponseSchema)` to create a new message.
+ */
+export const ClaimCallsResponseSchema: GenMessage<ClaimCallsResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_network, 1);
+
+/**
+ * src/model/calls/call-claim.ts describes the values.
+ *
+ * @generated from message blixard.node.v1.CallClaim
+ */
+export type CallClaim = Message<"blixard.node.v1.CallClaim"> & {
+  /**
+   * @generated from field: string trace_id = 1;
+   */
+  traceId: string;
+
+  /**
+   * @generated from field: string span_id = 2;
+   */
+  spanId: string;
+
+  /**
+   * @generated from field: string network_id = 3;
+   */
+  networkId: string;
+
+  /**
+   * @generated from field: string client_address = 4;
+   */
+  clientAddress: string;
+
+  /**
+   * @generated from field: uint32 client_port = 5;
+   */
+  clientPort: number;
+
+  /**
+   * @generated from field: string server_address = 6;
+   */
+  serverAddress: string;
+
+  /**
+   * @generated from field: uint32 server_port = 7;
+   */
+  serverPort: number;
+
+  /**
+   * @generated from field: string protocol = 8;
+   */
+  protocol: string;
+
+  /**
+   * @generated from field: double start_time_ms = 9;
+   */
+  startTimeMs: number;
+
+  /**
+   * @generated from field: double duration_ms = 10;
+   */
+  durationMs: number;
+
+  /**
+   * @generated from field: string method = 11;
+   */
+  method: string;
+
+  /**
+   * @generated from field: string status = 12;
+   */
+  status: string;
+};
+
+/**
+ * Describes the message blixard.node.v1.CallClaim.
+ * Use `create(CallClaimSchema)` to create a new message.
+ */
+export const CallClaimSchema: GenMessage<CallClaim> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_network, 2);
 
 /**
  * A VM in a network. Nodes get it with the network.
@@ -142,7 +246,7 @@ export type NetworkMember = Message<"blixard.node.v1.NetworkMember"> & {
  * Use `create(NetworkMemberSchema)` to create a new message.
  */
 export const NetworkMemberSchema: GenMessage<NetworkMember> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 0);
+  messageDesc(file_blixard_node_v1_network, 3);
 
 /**
  * The published ports of a VM. Nodes make a service of them, whose only member is the VM.
@@ -202,7 +306,7 @@ export type Publication = Message<"blixard.node.v1.Publication"> & {
  * Use `create(PublicationSchema)` to create a new message.
  */
 export const PublicationSchema: GenMessage<Publication> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 1);
+  messageDesc(file_blixard_node_v1_network, 4);
 
 /**
  * The network of a VM that has asked for the user network. It has the VM's ID.
@@ -236,7 +340,7 @@ export type OwnNetwork = Message<"blixard.node.v1.OwnNetwork"> & {
  * Use `create(OwnNetworkSchema)` to create a new message.
  */
 export const OwnNetworkSchema: GenMessage<OwnNetwork> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 2);
+  messageDesc(file_blixard_node_v1_network, 5);
 
 /**
  * A node that can take part in networks. Every node with a network gets it.
@@ -303,7 +407,7 @@ export type NetworkPeer = Message<"blixard.node.v1.NetworkPeer"> & {
  * Use `create(NetworkPeerSchema)` to create a new message.
  */
 export const NetworkPeerSchema: GenMessage<NetworkPeer> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 3);
+  messageDesc(file_blixard_node_v1_network, 6);
 
 /**
  * Guests with egress must not reach these addresses and ports of a node. Every node gets them.
@@ -334,7 +438,7 @@ export type NodeAddresses = Message<"blixard.node.v1.NodeAddresses"> & {
  * Use `create(NodeAddressesSchema)` to create a new message.
  */
 export const NodeAddressesSchema: GenMessage<NodeAddresses> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 4);
+  messageDesc(file_blixard_node_v1_network, 7);
 
 /**
  * @generated from message blixard.node.v1.RouteListener
@@ -361,7 +465,7 @@ export type RouteListener = Message<"blixard.node.v1.RouteListener"> & {
  * Use `create(RouteListenerSchema)` to create a new message.
  */
 export const RouteListenerSchema: GenMessage<RouteListener> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 5);
+  messageDesc(file_blixard_node_v1_network, 8);
 
 /**
  * @generated from message blixard.node.v1.ReadNetworkRequest
@@ -378,7 +482,7 @@ export type ReadNetworkRequest = Message<"blixard.node.v1.ReadNetworkRequest"> &
  * Use `create(ReadNetworkRequestSchema)` to create a new message.
  */
 export const ReadNetworkRequestSchema: GenMessage<ReadNetworkRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 6);
+  messageDesc(file_blixard_node_v1_network, 9);
 
 /**
  * @generated from message blixard.node.v1.ReadNetworkResponse
@@ -422,7 +526,7 @@ export type ReadNetworkResponse = Message<"blixard.node.v1.ReadNetworkResponse">
  * Use `create(ReadNetworkResponseSchema)` to create a new message.
  */
 export const ReadNetworkResponseSchema: GenMessage<ReadNetworkResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 7);
+  messageDesc(file_blixard_node_v1_network, 10);
 
 /**
  * @generated from message blixard.node.v1.SeenFlow
@@ -469,7 +573,7 @@ export type SeenFlow = Message<"blixard.node.v1.SeenFlow"> & {
  * Use `create(SeenFlowSchema)` to create a new message.
  */
 export const SeenFlowSchema: GenMessage<SeenFlow> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 8);
+  messageDesc(file_blixard_node_v1_network, 11);
 
 /**
  * @generated from message blixard.node.v1.ProbePathRequest
@@ -491,7 +595,7 @@ export type ProbePathRequest = Message<"blixard.node.v1.ProbePathRequest"> & {
  * Use `create(ProbePathRequestSchema)` to create a new message.
  */
 export const ProbePathRequestSchema: GenMessage<ProbePathRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 9);
+  messageDesc(file_blixard_node_v1_network, 12);
 
 /**
  * @generated from message blixard.node.v1.ProbePathResponse
@@ -518,7 +622,7 @@ export type ProbePathResponse = Message<"blixard.node.v1.ProbePathResponse"> & {
  * Use `create(ProbePathResponseSchema)` to create a new message.
  */
 export const ProbePathResponseSchema: GenMessage<ProbePathResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 10);
+  messageDesc(file_blixard_node_v1_network, 13);
 
 /**
  * @generated from message blixard.node.v1.ProbeChallengesRequest
@@ -540,7 +644,7 @@ export type ProbeChallengesRequest = Message<"blixard.node.v1.ProbeChallengesReq
  * Use `create(ProbeChallengesRequestSchema)` to create a new message.
  */
 export const ProbeChallengesRequestSchema: GenMessage<ProbeChallengesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 11);
+  messageDesc(file_blixard_node_v1_network, 14);
 
 /**
  * @generated from message blixard.node.v1.ProbeChallengesResponse
@@ -559,7 +663,7 @@ export type ProbeChallengesResponse = Message<"blixard.node.v1.ProbeChallengesRe
  * Use `create(ProbeChallengesResponseSchema)` to create a new message.
  */
 export const ProbeChallengesResponseSchema: GenMessage<ProbeChallengesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 12);
+  messageDesc(file_blixard_node_v1_network, 15);
 
 /**
  * @generated from message blixard.node.v1.ListAddressDrainsRequest
@@ -572,7 +676,7 @@ export type ListAddressDrainsRequest = Message<"blixard.node.v1.ListAddressDrain
  * Use `create(ListAddressDrainsRequestSchema)` to create a new message.
  */
 export const ListAddressDrainsRequestSchema: GenMessage<ListAddressDrainsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 13);
+  messageDesc(file_blixard_node_v1_network, 16);
 
 /**
  * @generated from message blixard.node.v1.ListAddressDrainsResponse
@@ -589,7 +693,7 @@ export type ListAddressDrainsResponse = Message<"blixard.node.v1.ListAddressDrai
  * Use `create(ListAddressDrainsResponseSchema)` to create a new message.
  */
 export const ListAddressDrainsResponseSchema: GenMessage<ListAddressDrainsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 14);
+  messageDesc(file_blixard_node_v1_network, 17);
 
 /**
  * @generated from message blixard.node.v1.AddressDrain
@@ -620,7 +724,7 @@ export type AddressDrain = Message<"blixard.node.v1.AddressDrain"> & {
  * Use `create(AddressDrainSchema)` to create a new message.
  */
 export const AddressDrainSchema: GenMessage<AddressDrain> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 15);
+  messageDesc(file_blixard_node_v1_network, 18);
 
 /**
  * @generated from message blixard.node.v1.ReadMemberUsesRequest
@@ -637,7 +741,7 @@ export type ReadMemberUsesRequest = Message<"blixard.node.v1.ReadMemberUsesReque
  * Use `create(ReadMemberUsesRequestSchema)` to create a new message.
  */
 export const ReadMemberUsesRequestSchema: GenMessage<ReadMemberUsesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 16);
+  messageDesc(file_blixard_node_v1_network, 19);
 
 /**
  * @generated from message blixard.node.v1.ReadMemberUsesResponse
@@ -659,7 +763,7 @@ export type ReadMemberUsesResponse = Message<"blixard.node.v1.ReadMemberUsesResp
  * Use `create(ReadMemberUsesResponseSchema)` to create a new message.
  */
 export const ReadMemberUsesResponseSchema: GenMessage<ReadMemberUsesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 17);
+  messageDesc(file_blixard_node_v1_network, 20);
 
 /**
  * @generated from message blixard.node.v1.ReadMemberHealthRequest
@@ -676,7 +780,7 @@ export type ReadMemberHealthRequest = Message<"blixard.node.v1.ReadMemberHealthR
  * Use `create(ReadMemberHealthRequestSchema)` to create a new message.
  */
 export const ReadMemberHealthRequestSchema: GenMessage<ReadMemberHealthRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 18);
+  messageDesc(file_blixard_node_v1_network, 21);
 
 /**
  * @generated from message blixard.node.v1.ReadMemberHealthResponse
@@ -693,7 +797,7 @@ export type ReadMemberHealthResponse = Message<"blixard.node.v1.ReadMemberHealth
  * Use `create(ReadMemberHealthResponseSchema)` to create a new message.
  */
 export const ReadMemberHealthResponseSchema: GenMessage<ReadMemberHealthResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 19);
+  messageDesc(file_blixard_node_v1_network, 22);
 
 /**
  * NetworkMember explains the fields.
@@ -737,7 +841,7 @@ export type MemberHealth = Message<"blixard.node.v1.MemberHealth"> & {
  * Use `create(MemberHealthSchema)` to create a new message.
  */
 export const MemberHealthSchema: GenMessage<MemberHealth> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 20);
+  messageDesc(file_blixard_node_v1_network, 23);
 
 /**
  * @generated from message blixard.node.v1.ReadListenersRequest
@@ -754,7 +858,7 @@ export type ReadListenersRequest = Message<"blixard.node.v1.ReadListenersRequest
  * Use `create(ReadListenersRequestSchema)` to create a new message.
  */
 export const ReadListenersRequestSchema: GenMessage<ReadListenersRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 21);
+  messageDesc(file_blixard_node_v1_network, 24);
 
 /**
  * @generated from message blixard.node.v1.HostListener
@@ -781,7 +885,7 @@ export type HostListener = Message<"blixard.node.v1.HostListener"> & {
  * Use `create(HostListenerSchema)` to create a new message.
  */
 export const HostListenerSchema: GenMessage<HostListener> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 22);
+  messageDesc(file_blixard_node_v1_network, 25);
 
 /**
  * @generated from message blixard.node.v1.ReadListenersResponse
@@ -800,7 +904,7 @@ export type ReadListenersResponse = Message<"blixard.node.v1.ReadListenersRespon
  * Use `create(ReadListenersResponseSchema)` to create a new message.
  */
 export const ReadListenersResponseSchema: GenMessage<ReadListenersResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 23);
+  messageDesc(file_blixard_node_v1_network, 26);
 
 /**
  * @generated from message blixard.node.v1.ListenerState
@@ -822,7 +926,7 @@ export type ListenerState = Message<"blixard.node.v1.ListenerState"> & {
  * Use `create(ListenerStateSchema)` to create a new message.
  */
 export const ListenerStateSchema: GenMessage<ListenerState> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 24);
+  messageDesc(file_blixard_node_v1_network, 27);
 
 /**
  * @generated from message blixard.node.v1.ProbePortRequest
@@ -844,7 +948,7 @@ export type ProbePortRequest = Message<"blixard.node.v1.ProbePortRequest"> & {
  * Use `create(ProbePortRequestSchema)` to create a new message.
  */
 export const ProbePortRequestSchema: GenMessage<ProbePortRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 25);
+  messageDesc(file_blixard_node_v1_network, 28);
 
 /**
  * @generated from message blixard.node.v1.ProbePortResponse
@@ -868,7 +972,7 @@ export type ProbePortResponse = Message<"blixard.node.v1.ProbePortResponse"> & {
  * Use `create(ProbePortResponseSchema)` to create a new message.
  */
 export const ProbePortResponseSchema: GenMessage<ProbePortResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 26);
+  messageDesc(file_blixard_node_v1_network, 29);
 
 /**
  * @generated from message blixard.node.v1.GuestListeners
@@ -885,7 +989,7 @@ export type GuestListeners = Message<"blixard.node.v1.GuestListeners"> & {
  * Use `create(GuestListenersSchema)` to create a new message.
  */
 export const GuestListenersSchema: GenMessage<GuestListeners> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 27);
+  messageDesc(file_blixard_node_v1_network, 30);
 
 /**
  * @generated from message blixard.node.v1.GuestListener
@@ -909,7 +1013,7 @@ export type GuestListener = Message<"blixard.node.v1.GuestListener"> & {
  * Use `create(GuestListenerSchema)` to create a new message.
  */
 export const GuestListenerSchema: GenMessage<GuestListener> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 28);
+  messageDesc(file_blixard_node_v1_network, 31);
 
 /**
  * The private networks of the node that is called. src/network/network-plane.ts describes the values.
@@ -988,6 +1092,16 @@ export const NodeNetworkService: GenService<{
     methodKind: "unary";
     input: typeof ReadMemberHealthRequestSchema;
     output: typeof ReadMemberHealthResponseSchema;
+  },
+  /**
+   * Names calls to VMs of the node whose spans the caller has kept, so that the node adds its own to the same traces.
+   *
+   * @generated from rpc blixard.node.v1.NodeNetworkService.ClaimCalls
+   */
+  claimCalls: {
+    methodKind: "unary";
+    input: typeof ClaimCallsRequestSchema;
+    output: typeof ClaimCallsResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_blixard_node_v1_network, 0);
