@@ -5,7 +5,9 @@ import { judgeRequests } from "#control/judge/judge-requests.ts";
 import { DEFAULT_DEADLINE_MS } from "#control/judge/judge-version.ts";
 import { beginEvidence } from "#control/judge/plan-evidence.ts";
 import { type Evidence, EvidenceSchema } from "#gen/api/blixard/v1/group_pb.ts";
+import { addCalls, bucketOfCall, type CallCounts, callDurationBoundsMs, noCalls } from "#model/calls/call-counts.ts";
 import { bucketOfDuration, type CountSource, type ReadMembers, sumCounts } from "#model/group/request-counts.ts";
+import { countTraffic, type JudgedCalls } from "#telemetry/guest/group/count-traffic.ts";
 import { createMemberCounts } from "#telemetry/guest/group/member-counts.ts";
 import type { SeededRandom } from "./seeded-random.ts";
 
@@ -16,6 +18,20 @@ export interface Behaviour {
   /** These shares of its requests never end, and take five seconds. */
   readonly hanging?: number;
   readonly stalling?: number;
+  /** Each request also waits for these, one after the other. */
+  readonly ofRequest?: readonly Queries[];
+  /** It sends these beside its requests. */
+  readonly background?: readonly Queries[];
+}
+
+/** A statement runs so often on average. */
+export interface Queries {
+  readonly text: string;
+  readonly count: number;
+  readonly eachMs: number;
+  /** This share fails with PostgreSQL's `errorCode`. */
+  readonly failing?: number;
+  readonly errorCode?: string;
 }
 
 export interface ReleaseStory {
@@ -32,6 +48,26 @@ export interface ReleaseStory {
 }
 
 const SPAN_EXPORT_SECONDS = 5;
+const NO_DURATIONS = callDurationBoundsMs.map(() => 0);
+
+export function equalCalls(calls: number, failures: number, eachMs: number): CallCounts {
+  const durations = [...NO_DURATIONS.slice(0, bucketOfCall(eachMs)), calls];
+  return { calls, failures, durationSumMs: calls * eachMs, longestMs: eachMs, durations };
+}
+
+/** Returns what a node reads if the queries are sent so many times. */
+function sendQueries(queries: readonly Queries[], times: number, random: SeededRandom): readonly JudgedCalls[] {
+  const round = (mean: number): number => Math.floor(mean + random.next());
+  return queries.flatMap(({ text, count, eachMs, failing = 0, errorCode }) => {
+    const calls = round(count * times);
+    const failed = round(calls * failing);
+    const facts = { side: "client", protocol: "postgresql", text } as const;
+    return [
+      ...(calls > failed ? [{ ...facts, ...equalCalls(calls - failed, 0, eachMs) }] : []),
+      ...(failed > 0 ? [{ ...facts, status: errorCode, ...equalCalls(failed, failed, eachMs) }] : []),
+    ];
+  });
+}
 
 export async function playRelease(story: ReleaseStory, random: SeededRandom) {
   const { sources, predecessorSeconds, exportSeconds = 10, canarySeconds = 300 } = story;
@@ -54,7 +90,10 @@ export async function playRelease(story: ReleaseStory, random: SeededRandom) {
   const gap = (): number => (-Math.log(1 - random.next()) * (isInPlace ? 1 : members.length)) / story.requestsPerSecond;
 
   function serve(member: (typeof members)[number]): void {
-    const { failing, medianMs, hanging = 0, stalling = 0 } = story.behave(member.index, second);
+    const behaviour = story.behave(member.index, second);
+    const { failing, medianMs, hanging = 0, stalling = 0, ofRequest = [], background = [] } = behaviour;
+    const queryMs = ofRequest.reduce((sum, { count, eachMs }) => sum + count * eachMs, 0);
+    const answered = sources.includes("calls") ? noCalls() : undefined;
     const counterOf = (source: CountSource) =>
       sources.includes(source) ? counts.counterOf(member.vmId, source) : undefined;
     const [edge, spans, { histogram }] = [counterOf("edge"), counterOf("spans"), member];
@@ -67,7 +106,8 @@ export async function playRelease(story: ReleaseStory, random: SeededRandom) {
       const failures = Number(random.chance(failing));
       // The 90th percentile is twice the median.
       const usualMs = medianMs * (1 / (1 - random.next()) - 1) ** 0.315;
-      const durationMs = stalling > 0 && random.chance(stalling) ? 5000 : usualMs;
+      const durationMs = stalling > 0 && random.chance(stalling) ? 5000 : usualMs + queryMs;
+      if (answered) addCalls(answered, equalCalls(1, failures, durationMs));
       if (at + durationMs / 1000 > 1) inProgress++;
       edge?.add(1, failures, durationMs);
       if (spans) member.spans.push([failures, durationMs]);
@@ -76,6 +116,11 @@ export async function playRelease(story: ReleaseStory, random: SeededRandom) {
       histogram.durationSumMs += durationMs;
       histogram.failures += failures;
       histogram.durations[bucket] = (histogram.durations[bucket] ?? 0) + 1;
+    }
+    if (answered) {
+      const pages = answered.calls > 0 ? [{ side: "server", protocol: "http", text: "GET /", ...answered } as const] : [];
+      const sent = [...sendQueries(ofRequest, answered.calls, random), ...sendQueries(background, 1, random)];
+      countTraffic(counts, member.vmId, [...pages, ...sent]);
     }
     edge?.setWaiting(member.waiting + inProgress);
     if ((second + member.phase) % SPAN_EXPORT_SECONDS === 0)

@@ -9,7 +9,7 @@
  */
 import { create } from "@bufbuild/protobuf";
 import { type SourceEvidence, SourceEvidenceSchema } from "#gen/api/blixard/v1/group_pb.ts";
-import { bucketOfDuration, LEAST_SLOW_MS, type RequestCounts, sumCounts } from "#model/group/request-counts.ts";
+import { bucketOfDuration, isReadFromTraffic, LEAST_SLOW_MS, type RequestCounts, sumCounts } from "#model/group/request-counts.ts";
 import { durationBoundsMs, durationQuantileMs } from "#model/network/traffic.ts";
 
 /** The members of one version have done this in one round. */
@@ -63,14 +63,18 @@ const UNEXPLAINED_SHARE = 0.02;
 const PLENTY_OF_REQUESTS = 1000;
 /** A predecessor weighs as much as ten old members. No failure in few requests says little, so it gets two more. */
 const PREDECESSOR = { weight: 10, addedFailures: 2, addedRequests: 4 };
+/** Fewer failures that were read from the traffic hold no release up. */
+const LEAST_READ_FAILURES = 3;
 
 /** @param ofOld undefined if the old version has no members. Its totals then stand in */
-export function compareRound(before: SourceEvidence, ofNew: Side, ofOld: Side | undefined): SourceEvidence {
-  const newTotal = sumCounts([before.newTotal, ofNew]);
+export function compareRound(before: SourceEvidence, counted: Side, ofOld: Side | undefined): SourceEvidence {
+  const newTotal = sumCounts([before.newTotal, counted]);
+  const ofNew = before.source === "queries" ? asBusyAsOld(before, counted, ofOld) : counted;
   if (ofOld !== undefined) {
     const { comparable, backlog } = splitBacklog(before.backlog, ofNew, ofOld);
     const oldTotal = sumCounts([before.oldTotal, ofOld]);
-    return compareSides({ ...before, backlog }, comparable, ofOld, { newTotal, oldTotal });
+    const oldMemberRounds = before.source === "queries" ? before.oldMemberRounds + ofOld.waiting.length : 0;
+    return compareSides({ ...before, backlog, oldMemberRounds }, comparable, ofOld, { newTotal, oldTotal });
   }
   const oldTotal = sumCounts([before.oldTotal]);
   const factor = oldTotal.requests === 0 ? 0 : (PREDECESSOR.weight * ofNew.requests) / oldTotal.requests;
@@ -84,6 +88,18 @@ export function compareRound(before: SourceEvidence, ofNew: Side, ofOld: Side | 
     waiting: [0],
   };
   return compareSides(before, ofNew, standIn, { newTotal, oldTotal });
+}
+
+/**
+ * No load balancer spreads queries evenly. If a timer fails one query in each member, and only an old member runs a batch,
+ * the new one fails a far larger share. So a new member counts as having sent at least as many queries as an old one.
+ */
+function asBusyAsOld({ oldTotal, oldOpen, newOpen, oldMemberRounds }: SourceEvidence, ofNew: Side, ofOld?: Side): Side {
+  const ofOldMember = ofOld
+    ? (ofOld.requests + (oldOpen?.requests ?? 0)) / Math.max(1, ofOld.waiting.length)
+    : (oldTotal?.requests ?? 0) / Math.max(1, oldMemberRounds);
+  const missing = ofOldMember * ofNew.waiting.length - (newOpen?.requests ?? 0);
+  return ofNew.requests === 0 ? ofNew : { ...ofNew, requests: Math.max(ofNew.requests, missing) };
 }
 
 /**
@@ -137,7 +153,8 @@ function compareSides(
     all: requests + sumOf(waiting),
   });
   next.errorSuspicion = weigh(before.errorSuspicion, failed(newOpen, ofNew), failed(oldOpen, ofOld));
-  for (const test of slowTests) {
+  // The slow queries of a report or a batch say nothing about the member that happens to run it.
+  for (const test of before.source === "queries" ? [] : slowTests) {
     const limitMs = limitOf(test, next);
     if (limitMs === undefined) continue;
     const { bad, all } = slowShare(oldOpen, limitMs);
@@ -181,9 +198,10 @@ export function findWorse(evidence: SourceEvidence): Finding | undefined {
 }
 
 /** Such a version has not shown that it works, even if the old one fails as often. */
-export function failsMost({ source, newTotal }: SourceEvidence): boolean {
-  const { bad, all } = failedShare(newTotal);
-  return canOutweigh(source) && bad > all / 2;
+export function failsMost({ source, newTotal, oldTotal }: SourceEvidence): boolean {
+  const [{ bad, all }, ofOld] = [failedShare(newTotal), failedShare(oldTotal)];
+  const isNewFault = isReadFromTraffic(source) && bad >= LEAST_READ_FAILURES && ofOld.all > 0 && ofOld.bad === 0;
+  return (canOutweigh(source) || isNewFault) && bad > all / 2;
 }
 
 /** The new version has failures that those of the old one do not explain, and too few requests for a proof. */
@@ -198,7 +216,7 @@ export function hasUnexplainedFailures({ source, newTotal, oldTotal }: SourceEvi
 
 /** A client that was refused a few times while the program started may keep its next connection for days. */
 function canOutweigh(source: string): boolean {
-  return source !== "connections";
+  return source !== "connections" && !isReadFromTraffic(source);
 }
 
 export function isSuspect({ errorSuspicion, slowSuspicion, tailSuspicion, hangingRounds }: SourceEvidence): boolean {

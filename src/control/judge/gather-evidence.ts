@@ -4,7 +4,8 @@ import { timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
 import { type Evidence, EvidenceSchema } from "#gen/api/blixard/v1/group_pb.ts";
 import type { Clock } from "#base/clock.ts";
 import type { MemberReading, ReadMembers } from "#model/group/request-counts.ts";
-import { planEvidence, type Versions } from "./plan-evidence.ts";
+import type { Versions } from "./describe-evidence.ts";
+import { JUDGE_INTERVAL_MS, planEvidence } from "./plan-evidence.ts";
 
 export interface Sides extends Versions {
   readonly newVmIds: readonly string[];
@@ -17,8 +18,6 @@ export interface EvidencePorts {
   readonly clock: Pick<Clock, "now">;
 }
 
-/** Members export their metrics at the same interval. */
-export const JUDGE_INTERVAL_MS = 10_000;
 /** More members of one version would add little. */
 export const MAXIMUM_MEMBERS = 32;
 

@@ -1,8 +1,9 @@
 /** The part of the rule that decides by the evidence about requests, and by how long it has been gathered. Pure. */
 import { type Evidence, Verdict as Result } from "#gen/api/blixard/v1/group_pb.ts";
 import { formatDuration } from "#base/quantity.ts";
+import { mayMakeTooManyQueries } from "./compare-queries.ts";
 import { failsMost, isSuspect } from "./compare-source.ts";
-import { JUDGE_INTERVAL_MS } from "./gather-evidence.ts";
+import { JUDGE_INTERVAL_MS } from "./plan-evidence.ts";
 import type { Verdict } from "./verdict.ts";
 
 export interface Comparison {
@@ -16,6 +17,8 @@ export interface Comparison {
 
 /** A verdict takes several rounds. A version that looks worse when its time is over gets this much more. */
 const DOUBT_MS = 60_000;
+/** A cold cache and too many queries differ only after two periods. */
+const DOUBT_ABOUT_QUERIES_MS = 180_000;
 /** On a quiet service, a good version needs many minutes to outweigh a stray failure. */
 const PATIENCE_FOR_FEW_FAILURES = 6;
 const reasons = { errors: "more_errors", slow: "slower", unproved: "unproved" } as const;
@@ -31,7 +34,8 @@ export function judgeRequests({ evidence, observedMs, wantedMs, patienceMs }: Co
       ? { kind: "pending", reason: reasons.unproved, message: `it waits for more good requests, because ${message}` }
       : { kind: "bad", reason: reasons.unproved, message: end };
   }
-  const isOver = observedMs >= wantedMs + (sources.some(isSuspect) ? DOUBT_MS : 0);
+  const doubtMs = mayMakeTooManyQueries(evidence?.queries) ? DOUBT_ABOUT_QUERIES_MS : sources.some(isSuspect) ? DOUBT_MS : 0;
+  const isOver = observedMs >= wantedMs + doubtMs;
   return isOver ? { kind: "good", reason: "serving", message } : { kind: "pending", reason: "observing", message: "" };
 }
 

@@ -3,8 +3,7 @@ import { describe, test } from "node:test";
 import { create } from "@bufbuild/protobuf";
 import { EvidenceSchema, Verdict } from "#gen/api/blixard/v1/group_pb.ts";
 import { bucketOfDuration, type MemberReading, sumCounts } from "#model/group/request-counts.ts";
-import { JUDGE_INTERVAL_MS } from "./gather-evidence.ts";
-import { planEvidence } from "./plan-evidence.ts";
+import { JUDGE_INTERVAL_MS, planEvidence } from "./plan-evidence.ts";
 
 /** One old and one new member share these in each round. */
 const REQUESTS = 100;

@@ -8,11 +8,13 @@ import { create } from "@bufbuild/protobuf";
 import {
   type Evidence,
   EvidenceSchema,
+  type QueryEvidence,
   type SourceEvidence,
   SourceEvidenceSchema,
   Verdict,
 } from "#gen/api/blixard/v1/group_pb.ts";
-import { countSources, type MemberReading, sumCounts } from "#model/group/request-counts.ts";
+import { countSources, isReadFromTraffic, type MemberReading, sumCounts } from "#model/group/request-counts.ts";
+import { compareQueries, makesTooManyQueries, type Work } from "./compare-queries.ts";
 import {
   compareRound,
   ENOUGH_REQUESTS,
@@ -21,16 +23,16 @@ import {
   type Finding,
   findWorse,
   hasUnexplainedFailures,
-  type Share,
   type Side,
 } from "./compare-source.ts";
-
-/** Messages call the versions so, as in "version 7". */
-export interface Versions {
-  readonly newName: string;
-  /** Undefined: it is a first version. */
-  readonly oldName: string | undefined;
-}
+import {
+  describeFailedQueries,
+  describeFailures,
+  describeFinding,
+  describeManyQueries,
+  describeSlowQueries,
+  type Versions,
+} from "./describe-evidence.ts";
 
 export interface Round {
   readonly newMembers: readonly MemberReading[];
@@ -38,14 +40,22 @@ export interface Round {
   readonly oldMembers: readonly MemberReading[] | undefined;
 }
 
+/** Members export their metrics at the same interval. */
+export const JUDGE_INTERVAL_MS = 10_000;
+/** The calls are judged only if they are more than this many times the requests of each other source. */
+const MORE_CALLS = 1.1;
+
 /** Begins with requests that the nodes remember. They are not weighed, but count in the totals. */
 export function beginEvidence({ newMembers, oldMembers = [] }: Round): Evidence {
   const sources = countSources.flatMap((source) => {
-    const [ofNew, ofOld] = [sideOf(newMembers, source), sideOf(oldMembers, source)];
+    // Until the first round, the node does not know that the guest of a single VM is cold.
+    const [ofNew, ofOld] = [sideOf(isReadFromTraffic(source) ? [] : newMembers, source), sideOf(oldMembers, source)];
     const totals = { newTotal: sumCounts([ofNew]), oldTotal: sumCounts([ofOld]) };
+    const rate = oldMembers.flatMap(({ sources }) => sources).find((each) => each.source === source)?.requestsPerSecond;
+    const oldMemberRounds = source === "queries" && rate ? ofOld.requests / rate / (JUDGE_INTERVAL_MS / 1000) : 0;
     return ofNew.requests + ofOld.requests === 0
       ? []
-      : { source, ...totals, oldWaiting: Math.max(0, ...ofOld.waiting) };
+      : { source, ...totals, oldMemberRounds, oldWaiting: Math.max(0, ...ofOld.waiting) };
   });
   return create(EvidenceSchema, { verdict: Verdict.TOO_LITTLE_TRAFFIC, sources });
 }
@@ -58,32 +68,58 @@ export function planEvidence(before: Evidence, round: Round, versions: Versions)
     return compareRound(earlier ?? create(SourceEvidenceSchema, { source }), ofNew, ofOld);
   });
   const hasEdge = sources.some(({ source }) => source === "edge");
-  for (const evidence of sources) {
+  const [ofNew, ofOld] = [workOf(round.newMembers), round.oldMembers && workOf(round.oldMembers)];
+  const statements = undisturbed(round.newMembers).flatMap((member) =>
+    member.sources.flatMap((each) => each.statements ?? []),
+  );
+  const queries = compareQueries(before.queries, { ofNew, ofOld, statements }, sources);
+  const next = { ...before, sources, queries };
+  const judged = sources.filter((each) => !isRepetition(each, sources));
+  for (const evidence of judged) {
     // Only the edge can tell a request that hangs from a stream of events.
     if (hasEdge && evidence.source !== "edge") evidence.hangingRounds = 0;
     const finding = findWorse(evidence);
     if (finding === undefined) continue;
     const verdict = finding.kind === "errors" ? Verdict.MORE_ERRORS : Verdict.SLOWER;
-    const message = describe(finding, evidence, versions);
-    return { ...before, sources, verdict, message, ...exampleOf(round, finding.kind) };
+    const cause =
+      finding.kind === "errors" ? describeFailedQueries(queries, sources, evidence) : describeSlowQueries(queries);
+    const message = describeFinding(finding, evidence, versions) + cause;
+    return { ...next, verdict, message, ...exampleOf(round, finding.kind) };
   }
-  const judged = judgeUnproved(sources, versions) ?? judgeHarmless(sources, versions);
-  const unprovedRounds = judged.verdict === Verdict.UNPROVED ? before.unprovedRounds + 1 : 0;
-  return { ...before, sources, ...judged, unprovedRounds, ...exampleOf(round, "errors") };
+  if (queries !== undefined && makesTooManyQueries(queries))
+    return { ...next, verdict: Verdict.SLOWER, message: describeManyQueries(queries, versions), ...exampleOf(round, "slow") };
+  const result = judgeUnproved(judged, queries, versions) ?? judgeHarmless(judged, versions);
+  const unprovedRounds = result.verdict === Verdict.UNPROVED ? before.unprovedRounds + 1 : 0;
+  return { ...next, ...result, unprovedRounds, ...exampleOf(round, "errors") };
+}
+
+/** The traffic also has the requests of routes and of the application's SDK. A second test of those could only err. */
+function isRepetition(evidence: SourceEvidence, sources: readonly SourceEvidence[]): boolean {
+  const sizeOf = ({ newTotal, oldTotal }: SourceEvidence) => (newTotal?.requests ?? 0) + (oldTotal?.requests ?? 0);
+  const others = sources.filter(({ source }) => !isReadFromTraffic(source) && source !== "connections");
+  return evidence.source === "calls" && others.some((other) => MORE_CALLS * sizeOf(other) >= sizeOf(evidence));
+}
+
+function workOf(members: readonly MemberReading[]): Work {
+  return { calls: sideOf(members, "calls"), queries: sideOf(members, "queries") };
+}
+
+function undisturbed(members: readonly MemberReading[]): readonly MemberReading[] {
+  return members.filter(({ isDisturbed }) => !isDisturbed);
 }
 
 function sideOf(members: readonly MemberReading[], source: string): Side {
-  const readings = members
-    .filter(({ isDisturbed }) => !isDisturbed)
-    .map(({ sources }) => sources.filter((each) => each.source === source));
+  const readings = undisturbed(members).map(({ sources }) => sources.filter((each) => each.source === source));
   const waiting = readings.map((ofNodes) => ofNodes.reduce((sum, each) => sum + each.waiting, 0));
   return { ...sumCounts(readings.flat()), waiting };
 }
 
 /** A first version has nothing that could explain its failures, so only a majority of them counts. */
-function judgeUnproved(sources: readonly SourceEvidence[], versions: Versions) {
+function judgeUnproved(sources: readonly SourceEvidence[], queries: QueryEvidence | undefined, versions: Versions) {
   const doubted = sources.find(failsMost) ?? (versions.oldName ? sources.find(hasUnexplainedFailures) : undefined);
-  return doubted && { verdict: Verdict.UNPROVED, message: describeFailures(doubted, versions) };
+  if (doubted === undefined) return undefined;
+  const message = describeFailures(doubted, versions) + describeFailedQueries(queries, sources, doubted);
+  return { verdict: Verdict.UNPROVED, message };
 }
 
 function judgeHarmless(sources: readonly SourceEvidence[], versions: Versions) {
@@ -96,33 +132,6 @@ function judgeHarmless(sources: readonly SourceEvidence[], versions: Versions) {
   return enough === undefined
     ? { verdict: Verdict.TOO_LITTLE_TRAFFIC, message: `${lack}: ${counts}` }
     : { verdict: Verdict.NOT_WORSE, message: counts };
-}
-
-function describeFailures(evidence: SourceEvidence, versions: Versions): string {
-  const [ofNew, ofOld] = [failedShare(evidence.newTotal), failedShare(evidence.oldTotal)];
-  return describe({ kind: "errors", ofNew, ofOld }, evidence, versions);
-}
-
-function describe(finding: Finding, evidence: SourceEvidence, { newName: young, oldName: old }: Versions): string {
-  const { source, newWaiting, oldWaiting } = evidence;
-  const origin = source === "metrics" || source === "spans" ? `, by the application's ${source}` : "";
-  if (finding.kind === "hangs") {
-    const most = oldWaiting === 0 ? "none" : `at most ${numberText(oldWaiting)}`;
-    return `${young} left ${newWaiting} requests without an answer, ${old} ${most}${origin}`;
-  }
-  const noun = `${source === "connections" ? "connection" : "request"}${finding.ofNew.all === 1 ? "" : "s"}`;
-  const [ofNew, ofOld] = [`${shareText(finding.ofNew)} ${noun}`, `${shareText(finding.ofOld)}${origin}`];
-  if (finding.kind === "errors") return `${young} failed ${ofNew}${old === undefined ? origin : `, ${old} ${ofOld}`}`;
-  const limit = finding.limitMs < 1000 ? `${finding.limitMs} ms` : `${finding.limitMs / 1000} s`;
-  return `${young} took longer than ${limit} for ${ofNew}, ${old} for ${ofOld}`;
-}
-
-function shareText({ bad, all }: Share): string {
-  return `${numberText(Math.min(bad, all))} of ${all}`;
-}
-
-function numberText(count: number): string {
-  return ["none", "one"][count] ?? String(count);
 }
 
 /** The application's own trace says why the request has failed, so it comes first. */

@@ -124,7 +124,8 @@ function isOnTrial(group: Group, number: number | undefined): boolean {
   const version = assignedOf(group).versions.find((each) => each.number === number);
   if (goodOf(group) === undefined || version?.release === undefined) return false;
   // If the old version fails most requests too, going back will not help.
-  const shares = (version.release.evidence?.sources ?? []).map(({ oldTotal }) => failedShare(oldTotal));
+  const ofRequests = version.release.evidence?.sources.filter(({ source }) => source !== "queries") ?? [];
+  const shares = ofRequests.map(({ oldTotal }) => failedShare(oldTotal));
   if (shares.some(({ bad, all }) => bad > all / 2)) return false;
   return isInProgress(version) || version.release.state === ReleaseState.FAILED;
 }

@@ -9,11 +9,11 @@ import type { Standing } from "#model/network/serving.ts";
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { isCleanExit } from "#model/vm/vm-exit.ts";
 import type { Vm, VmRelease } from "#model/vm/vm.ts";
-import { type EvidencePorts, gatherEvidence, JUDGE_INTERVAL_MS, recallRequests } from "../judge/gather-evidence.ts";
+import { type EvidencePorts, gatherEvidence, recallRequests } from "../judge/gather-evidence.ts";
 import { isAboutRequests } from "../judge/judge-requests.ts";
 import { DEFAULT_DEADLINE_MS, hasProved, judgeVersion, newFailuresOf } from "../judge/judge-version.ts";
 import { followMember, isServing, MAXIMUM_STEP_MS, type Member } from "../judge/members.ts";
-import { beginEvidence } from "../judge/plan-evidence.ts";
+import { beginEvidence, JUDGE_INTERVAL_MS } from "../judge/plan-evidence.ts";
 import type { Verdict } from "../judge/verdict.ts";
 
 /** Its times are monotonic. */

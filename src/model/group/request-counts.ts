@@ -1,12 +1,24 @@
 /** Declares what nodes count for each VM, so that the leader can compare versions and scale. Pure. */
 import { durationBoundsMs } from "../network/traffic.ts";
+import type { StatementCounts } from "./query-counts.ts";
 
 /**
  * Several sources may see the same request, so their counts are never added. The most reliable one is first.
- * `connections` are those of published TCP ports. `metrics` and `spans` are the application's own.
+ * `connections` are those of published TCP ports. `metrics` and `spans` are the application's own. `calls` are read
+ * from the VM's traffic.
  */
-export const countSources = ["edge", "metrics", "spans", "connections"] as const;
+export const requestSources = ["edge", "metrics", "spans", "calls", "connections"] as const;
+/** `queries` are not the requests that a VM answers, but those that it sends to databases. */
+export const countSources = [...requestSources, "queries"] as const;
 export type CountSource = (typeof countSources)[number];
+
+/**
+ * No health check keeps such traffic from a program that still starts, migrates its database or probes for tables. So
+ * nothing of it counts while the member is cold, and a few stray failures hold no release up.
+ */
+export function isReadFromTraffic(source: string): boolean {
+  return source === "calls" || source === "queries";
+}
 
 export interface RequestCounts {
   readonly requests: number;
@@ -25,6 +37,8 @@ export interface SourceReading extends RequestCounts {
   /** The node keeps the traces of these requests apart from the others. */
   readonly failedExample?: ExampleSpan | undefined;
   readonly slowExample?: ExampleSpan | undefined;
+  /** Only the queries of a new member have these. */
+  readonly statements?: readonly StatementCounts[];
 }
 
 export interface ExampleSpan {

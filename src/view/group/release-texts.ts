@@ -94,6 +94,8 @@ const sourceTitles: Readonly<Record<string, string>> = {
   connections: "published ports",
   metrics: "the application's metrics",
   spans: "the application's spans",
+  calls: "calls to the members",
+  queries: "the members' queries",
 };
 
 export interface EvidenceRow extends Pick<RequestCounts, "requests" | "failures" | "durations"> {

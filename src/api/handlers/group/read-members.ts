@@ -6,6 +6,7 @@ import {
   ReadMembersRequestSchema,
   ReadMembersResponseSchema,
 } from "#gen/api/blixard/node/v1/usage_pb.ts";
+import { leadingStatements, MAXIMUM_STATEMENT_LENGTH, type StatementCounts } from "#model/group/query-counts.ts";
 import {
   countSources,
   type MemberQuestion,
@@ -32,7 +33,10 @@ export function readLocalMembers(
       : memberCounts.read(vmId, isComparison ? role : undefined);
     const cpu = usage.recentCpu(vmId);
     if (cpu === undefined && sources.length === 0 && !isDisturbed) return [];
-    return { vmId, cpu, isDisturbed, sources: sources.map((each) => ({ ...each, durations: [...each.durations] })) };
+    const messages = sources.map(({ durations, statements = [], ...counts }) => {
+      return { ...counts, durations: [...durations], statements: [...statements] };
+    });
+    return { vmId, cpu, isDisturbed, sources: messages };
   });
   return create(ReadMembersResponseSchema, { members });
 }
@@ -82,9 +86,9 @@ async function readMembers(ports: ServerPorts, { vmIds, newVmIds, period, isOnly
     const { cpu, isDisturbed = false, sources = [] } = reading ?? {};
     const isHome = homes.get(vmId) === nodeId;
     const allowed = isHome ? countSources : ["edge", "connections"];
-    member.sources.push(
-      ...allowed.flatMap((name) => sources.find((each) => each.source === name) ?? []).filter(isSane),
-    );
+    const sane = allowed.flatMap((name) => sources.find((each) => each.source === name) ?? []).filter(isSane);
+    for (const { statements = [], ...counts } of sane)
+      member.sources.push({ ...counts, statements: leadingStatements(statements.filter(isSaneStatement)) });
     if (isHome) members.set(vmId, { ...member, isDisturbed, cpu: isAmount(cpu ?? -1) ? cpu : undefined });
   }
 }
@@ -96,6 +100,11 @@ function isSane(reading: SourceReading): boolean {
     (span) => span === undefined || /^[0-9a-f]{32} [0-9a-f]{16}$/.test(`${span.traceId} ${span.spanId}`),
   );
   return hasIds && [requests, failures, durationSumMs, requestsPerSecond, waiting].concat(durations).every(isAmount);
+}
+
+function isSaneStatement({ text, errorCode, calls, failures, durationSumMs }: StatementCounts): boolean {
+  const isText = text.length <= MAXIMUM_STATEMENT_LENGTH && /^\P{Cc}+$/u.test(text) && /^\w{0,8}$/.test(errorCode);
+  return isText && [calls, failures, durationSumMs].every(isAmount);
 }
 
 function isAmount(value: number): boolean {

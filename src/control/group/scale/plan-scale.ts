@@ -5,7 +5,7 @@
  * is above its count, and shrinks when the upper end has been below it for five minutes.
  */
 import type { GroupSpec } from "#gen/api/blixard/v1/group_pb.ts";
-import { countSources, type MemberReading } from "#model/group/request-counts.ts";
+import { type MemberReading, requestSources } from "#model/group/request-counts.ts";
 
 export interface MemberLoad {
   /** Its CPU limit, if that is lower. */
@@ -114,11 +114,11 @@ function cpuNeed({ spec, members }: ScaleInput): Need {
 }
 
 function requestNeed({ spec, members, isComplete }: ScaleInput): Need {
-  const readings = members.flatMap(({ reading }) => reading?.sources ?? []);
+  const readings = members.flatMap(({ reading }) => reading?.sources ?? []).filter(({ source }) => source !== "queries");
   if (readings.length === 0) return UNKNOWN;
   const rateOf = (source: string): number =>
     readings.reduce((sum, each) => sum + (each.source === source ? each.requestsPerSecond : 0), 0);
-  const rate = Math.max(...countSources.map(rateOf));
+  const rate = Math.max(...requestSources.map(rateOf));
   const got = `${Number(rate.toFixed(rate < 10 ? 1 : 0))} requests a second`;
   const figures = `${membersText(members.length)} got ${got}, and the target is ${spec.requestTarget} for each`;
   const least = rate / spec.requestTarget;

@@ -7,6 +7,7 @@
  * A VM that stops before its successor starts cannot be compared in rounds, so each counter also has a short history.
  */
 import type { Clock } from "#base/clock.ts";
+import { addStatement, leadingStatements, type StatementCounts } from "#model/group/query-counts.ts";
 import {
   bucketOfDuration,
   type CountSource,
@@ -40,6 +41,8 @@ const WAITING_VALID_MS = 15_000;
 const REPORTED_RATE_VALID_MS = 75_000;
 /** A request replaces the example of a slow one if it is this much slower, so only a few are ever kept. */
 const SLOWER_FACTOR = 2;
+/** Beyond so many different statements in one round, only the leading ones are kept. */
+const MAXIMUM_STATEMENTS = 256;
 
 interface Member {
   readonly counters: Map<CountSource, Counter>;
@@ -66,11 +69,14 @@ export function createMemberCounts(clock: Time): MemberLedger {
     return member;
   }
 
+  function counterOf(vmId: string, source: CountSource): Counter {
+    const member = memberOf(vmId);
+    return member.counters.getOrInsertComputed(source, () => new Counter(member, clock));
+  }
+
   return {
-    counterOf(vmId, source) {
-      const member = memberOf(vmId);
-      return member.counters.getOrInsertComputed(source, () => new Counter(member, clock));
-    },
+    counterOf,
+    addTraffic: (vmId, source, counts, parts = []) => counterOf(vmId, source).addTraffic(counts, parts),
     follow(vmId, wasHalted) {
       const member = memberOf(vmId);
       member.wasHalted = wasHalted;
@@ -126,6 +132,7 @@ class Counter implements RequestCounter {
   #waiting = { value: 0, untilMs: 0 };
   readonly #examples: { failedExample?: ExampleSpan; slowExample?: ExampleSpan } = {};
   #slowMs = LEAST_SLOW_MS;
+  #statements = new Map<string, StatementCounts>();
 
   constructor(member: Member, clock: Time) {
     this.#member = member;
@@ -134,11 +141,7 @@ class Counter implements RequestCounter {
 
   add(requests: number, failures: number, durationMs?: number): void {
     const nowMs = this.#clock.monotonicMs();
-    const step = Math.floor(nowMs / RATE_STEP_MS);
-    const last = this.#steps.at(-1);
-    if (last?.step === step) last.requests += requests;
-    else if (this.#steps.push({ step, requests }) > RATE_STEPS + 1) this.#steps.shift();
-    if (requests > 0) this.#firstAtMs = Math.min(this.#firstAtMs, nowMs);
+    this.#addToRate(requests, nowMs);
     const warmMs = this.#isWarm(nowMs) ? durationMs : undefined;
     addRequests(this.#counts, requests, failures, warmMs);
     if (requests > 0) addRequests(this.#stepAt(nowMs).counts, requests, failures, warmMs);
@@ -152,6 +155,19 @@ class Counter implements RequestCounter {
     const step = counts.requests > 0 ? this.#stepAt(nowMs) : undefined;
     if (step !== undefined) step.counts = sumCounts([step.counts, warm]);
     this.#reportedRate = { value: requestsPerSecond, untilMs: nowMs + REPORTED_RATE_VALID_MS };
+  }
+
+  addTraffic(counts: RequestCounts, statements: readonly StatementCounts[]): void {
+    const nowMs = this.#clock.monotonicMs();
+    this.#addToRate(counts.requests, nowMs);
+    if (counts.requests === 0 || !this.#isWarm(nowMs)) return;
+    this.#counts = sumCounts([this.#counts, counts]);
+    const step = this.#stepAt(nowMs);
+    step.counts = sumCounts([step.counts, counts]);
+    if (!this.#member.isNew || !this.#isCompared()) return;
+    for (const part of statements) this.#statements.set(part.text, addStatement(this.#statements.get(part.text), part));
+    if (this.#statements.size > MAXIMUM_STATEMENTS)
+      this.#statements = new Map(leadingStatements(this.#statements.values()).map((each) => [each.text, each]));
   }
 
   setWaiting(value: number): void {
@@ -179,12 +195,17 @@ class Counter implements RequestCounter {
     const current = ({ value, untilMs }: { value: number; untilMs: number }): number => (nowMs < untilMs ? value : 0);
     const counts =
       role !== undefined && this.#isCompared() ? this.#counts : { requests: 0, failures: 0, ...noDurations };
-    if (role !== undefined) this.#counts = sumCounts([]);
+    const statements = role === "new" && this.#isCompared() ? leadingStatements(this.#statements.values()) : [];
+    if (role !== undefined) {
+      this.#counts = sumCounts([]);
+      this.#statements.clear();
+    }
     const openStep = Math.floor(nowMs / RATE_STEP_MS);
     const recent = this.#steps.filter(({ step }) => step < openStep && step >= openStep - RATE_STEPS);
     const counted = recent.reduce((sum, { requests }) => sum + requests, 0) / ((RATE_STEPS * RATE_STEP_MS) / 1000);
     const requestsPerSecond = counted + current(this.#reportedRate);
-    return { ...counts, ...this.#examples, requestsPerSecond, waiting: current(this.#waiting) };
+    const waiting = current(this.#waiting);
+    return { ...counts, ...this.#examples, ...(statements.length > 0 && { statements }), requestsPerSecond, waiting };
   }
 
   coolDown(): void {
@@ -195,7 +216,16 @@ class Counter implements RequestCounter {
     const nowMs = this.#clock.monotonicMs();
     const steps = this.#history.filter(({ startMs }) => nowMs - startMs <= startAgeMs && nowMs - startMs >= endAgeMs);
     const waiting = Math.max(0, ...steps.map(({ mostWaiting }) => mostWaiting));
-    return { ...sumCounts(steps.map(({ counts }) => counts)), requestsPerSecond: 0, waiting };
+    const sum = sumCounts(steps.map(({ counts }) => counts));
+    return { ...sum, requestsPerSecond: sum.requests / (Math.max(1, steps.length) * (HISTORY_STEP_MS / 1000)), waiting };
+  }
+
+  #addToRate(requests: number, nowMs: number): void {
+    const step = Math.floor(nowMs / RATE_STEP_MS);
+    const last = this.#steps.at(-1);
+    if (last?.step === step) last.requests += requests;
+    else if (this.#steps.push({ step, requests }) > RATE_STEPS + 1) this.#steps.shift();
+    if (requests > 0) this.#firstAtMs = Math.min(this.#firstAtMs, nowMs);
   }
 
   #stepAt(nowMs: number): HistoryStep {

@@ -19,7 +19,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/group.proto.
  */
 export const file_blixard_v1_group: GenFile = /*@__PURE__*/
-  fileDesc("ChZibGl4YXJkL3YxL2dyb3VwLnByb3RvEgpibGl4YXJkLnYxIqoBCgVHcm91cBImCghtZXRhZGF0YRgBIAEoCzIULmJsaXhhcmQudjEuTWV0YWRhdGESIwoEc3BlYxgCIAEoCzIVLmJsaXhhcmQudjEuR3JvdXBTcGVjEisKCGFzc2lnbmVkGAMgASgLMhkuYmxpeGFyZC52MS5Hcm91cEFzc2lnbmVkEicKBnN0YXR1cxgEIAEoCzIXLmJsaXhhcmQudjEuR3JvdXBTdGF0dXMi+wIKCUdyb3VwU3BlYxIeCgJ2bRgBIAEoCzISLmJsaXhhcmQudjEuVm1TcGVjEhAKCHRlbXBsYXRlGAIgASgJEhIKBWNvdW50GAMgASgNSACIAQESCwoDbWluGAQgASgNEgsKA21heBgFIAEoDRISCgpjcHVfdGFyZ2V0GAYgASgNEhYKDnJlcXVlc3RfdGFyZ2V0GAcgASgNEhIKBXN1cmdlGAggASgNSAGIAQESLgoGY2FuYXJ5GAkgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uSAKIAQESKwoIZGVhZGxpbmUYCiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDgoGYmVmb3JlGAsgASgJEhQKB292ZXJsYXAYDCABKAhIA4gBARIUCgdzdG9wcGVkGG4gASgISASIAQFCCAoGX2NvdW50QggKBl9zdXJnZUIJCgdfY2FuYXJ5QgoKCF9vdmVybGFwQgoKCF9zdG9wcGVkIs4DCg1Hcm91cEFzc2lnbmVkEg0KBWNvdW50GAEgASgNEioKCHZlcnNpb25zGAIgAygLMhguYmxpeGFyZC52MS5Hcm91cFZlcnNpb24SFAoMZ29vZF92ZXJzaW9uGAMgASgNEiUKCHNjYWxpbmdzGAQgAygLMhMuYmxpeGFyZC52MS5TY2FsaW5nEg8KB3Byb2JsZW0YBSABKAkSUQoVdHJpZWRfc2VjcmV0X3ZlcnNpb25zGAkgAygLMjIuYmxpeGFyZC52MS5Hcm91cEFzc2lnbmVkLlRyaWVkU2VjcmV0VmVyc2lvbnNFbnRyeRIcChRsYWNrc19yZXF1ZXN0X2NvdW50cxgPIAEoCBISCgpuZXR3b3JrX2lkGB4gASgJEg8KB2FkZHJlc3MYHyABKAkSGgoNcmVzdW1lZF9jb3VudBhuIAEoDUgAiAEBEh4KEWlzX2NvdW50X2RlY2xhcmVkGFogASgISAGIAQEaOgoYVHJpZWRTZWNyZXRWZXJzaW9uc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoDToCOAFCEAoOX3Jlc3VtZWRfY291bnRCFAoSX2lzX2NvdW50X2RlY2xhcmVkIsEDCgxHcm91cFZlcnNpb24SDgoGbnVtYmVyGAEgASgNEh4KAnZtGAIgASgLMhIuYmxpeGFyZC52MS5WbVNwZWMSEAoIdGVtcGxhdGUYAyABKAkSFAoMaW1hZ2VfZGlnZXN0GAQgASgJEkUKD3NlY3JldF92ZXJzaW9ucxgFIAMoCzIsLmJsaXhhcmQudjEuR3JvdXBWZXJzaW9uLlNlY3JldFZlcnNpb25zRW50cnkSIwoHY3JlYXRlZBgGIAEoCzISLmJsaXhhcmQudjEuQ2hhbmdlEhAKCHJlc3RvcmVzGAcgASgNEiQKB3JlbGVhc2UYCCABKAsyEy5ibGl4YXJkLnYxLlJlbGVhc2USFwoPaXNfaW1hZ2Vfc2hhcmVkGAkgASgIEg4KBmJlZm9yZRgKIAEoCRINCgVjYXVzZRgLIAEoCRIUCgxiYXNlX3ZlcnNpb24YDCABKA0SDwoHY2hhbmdlcxgNIAMoCRIfChFjaGFuZ2VkX3ZhcmlhYmxlcxgOIAMoCUIEgMsYARo1ChNTZWNyZXRWZXJzaW9uc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoDToCOAEiqQMKB1JlbGVhc2USJwoFc3RhdGUYASABKA4yGC5ibGl4YXJkLnYxLlJlbGVhc2VTdGF0ZRIuCgpzdGF0ZV90aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZyZWFzb24YAyABKAkSDwoHbWVzc2FnZRgEIAEoCRInCgV0cmFjZRgFIAEoCzIYLmJsaXhhcmQudjEuVHJhY2VDb250ZXh0EiYKCGV2aWRlbmNlGAYgASgLMhQuYmxpeGFyZC52MS5FdmlkZW5jZRIkCghwcm9tb3RlZBgHIAEoCzISLmJsaXhhcmQudjEuQ2hhbmdlEigKBnBoYXNlcxgIIAMoCzIYLmJsaXhhcmQudjEuUmVsZWFzZVBoYXNlEisKCG9ic2VydmVkGAkgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhMKC2lzX3JlcG9ydGVkGAogASgIEg8KB2pvYl9ydW4YCyABKA0SHAoPbXVzdF9wYXNzX2NoZWNrGAwgASgISACIAQFCEgoQX211c3RfcGFzc19jaGVjayJhCgxSZWxlYXNlUGhhc2USJwoFc3RhdGUYASABKA4yGC5ibGl4YXJkLnYxLlJlbGVhc2VTdGF0ZRIoCgR0aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCLiAQoIRXZpZGVuY2USJAoHdmVyZGljdBgBIAEoDjITLmJsaXhhcmQudjEuVmVyZGljdBIPCgdtZXNzYWdlGAIgASgJEhcKD2ZhaWxlZF90cmFjZV9pZBgDIAEoCRIWCg5mYWlsZWRfc3Bhbl9pZBgGIAEoCRIoCgR0aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIrCgdzb3VyY2VzGAUgAygLMhouYmxpeGFyZC52MS5Tb3VyY2VFdmlkZW5jZRIXCg91bnByb3ZlZF9yb3VuZHMYByABKA0i8gIKDlNvdXJjZUV2aWRlbmNlEg4KBnNvdXJjZRgBIAEoCRIsCgluZXdfdG90YWwYAiABKAsyGS5ibGl4YXJkLnYxLlJlcXVlc3RDb3VudHMSLAoJb2xkX3RvdGFsGAMgASgLMhkuYmxpeGFyZC52MS5SZXF1ZXN0Q291bnRzEisKCG5ld19vcGVuGAQgASgLMhkuYmxpeGFyZC52MS5SZXF1ZXN0Q291bnRzEisKCG9sZF9vcGVuGAUgASgLMhkuYmxpeGFyZC52MS5SZXF1ZXN0Q291bnRzEhcKD2Vycm9yX3N1c3BpY2lvbhgGIAEoARIWCg5zbG93X3N1c3BpY2lvbhgHIAEoARIWCg50YWlsX3N1c3BpY2lvbhgIIAEoARITCgtuZXdfd2FpdGluZxgJIAEoARITCgtvbGRfd2FpdGluZxgKIAEoARIWCg5oYW5naW5nX3JvdW5kcxgLIAEoDRIPCgdiYWNrbG9nGAwgASgBIl8KDVJlcXVlc3RDb3VudHMSEAoIcmVxdWVzdHMYASABKAESEAoIZmFpbHVyZXMYAiABKAESEQoJZHVyYXRpb25zGAMgAygBEhcKD2R1cmF0aW9uX3N1bV9tcxgEIAEoASJqCgdTY2FsaW5nEigKBHRpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhIKCmZyb21fY291bnQYAiABKA0SEAoIdG9fY291bnQYAyABKA0SDwoHbWVzc2FnZRgEIAEoCSJvCgtHcm91cFN0YXR1cxIoCgdtZW1iZXJzGAEgAygLMhcuYmxpeGFyZC52MS5Hcm91cE1lbWJlchIQCghzZXJ2aWNlcxgCIAMoCRISCgp1bnJlbGVhc2VkGAMgAygJEhAKCGlzX3Nob3J0GAQgASgIIoUBCgtHcm91cE1lbWJlchIMCgRuYW1lGAEgASgJEg8KB3ZlcnNpb24YAiABKA0SDAoEbm9kZRgDIAEoCRIPCgdwcm9ibGVtGAQgASgJEhAKCHJlc3RhcnRzGAUgASgNEhIKCmlzX2xlYXZpbmcYBiABKAgSEgoKY3Jhc2hfbG9vcBgHIAEoCSLZAQoSQ3JlYXRlR3JvdXBSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSOgoGbGFiZWxzGAQgAygLMiouYmxpeGFyZC52MS5DcmVhdGVHcm91cFJlcXVlc3QuTGFiZWxzRW50cnkSIwoEc3BlYxgFIAEoCzIVLmJsaXhhcmQudjEuR3JvdXBTcGVjGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEimwIKElVwZGF0ZUdyb3VwUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEjoKBmxhYmVscxgEIAMoCzIqLmJsaXhhcmQudjEuVXBkYXRlR3JvdXBSZXF1ZXN0LkxhYmVsc0VudHJ5EiMKBHNwZWMYBSABKAsyFS5ibGl4YXJkLnYxLkdyb3VwU3BlYxIUCgxyZXNldF9maWVsZHMYBiADKAkSFgoOcmVtb3ZlZF9sYWJlbHMYByADKAkSEgoKZ2VuZXJhdGlvbhgIIAEoDRotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBInoKEVNjYWxlR3JvdXBSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSEgoKZ2VuZXJhdGlvbhgEIAEoDRISCgVjb3VudBgFIAEoDUgAiAEBQggKBl9jb3VudCJvChBVbmRvR3JvdXBSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSEgoKZ2VuZXJhdGlvbhgEIAEoDRISCgp0b192ZXJzaW9uGAUgASgNIl4KE1Byb21vdGVHcm91cFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRISCgpnZW5lcmF0aW9uGAQgASgNIl4KE1Jlc3RhcnRHcm91cFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRISCgpnZW5lcmF0aW9uGAQgASgNIk8KEkxpc3RHcm91cHNSZXNwb25zZRIgCgVpdGVtcxgBIAMoCzIRLmJsaXhhcmQudjEuR3JvdXASFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJImkKE1dhdGNoR3JvdXBzUmVzcG9uc2USJAoHY2hhbmdlZBgBIAEoCzIRLmJsaXhhcmQudjEuR3JvdXBIABIRCgdkZWxldGVkGAIgASgJSAASEAoGc3luY2VkGAMgASgISABCBwoFZXZlbnQq0wEKDFJlbGVhc2VTdGF0ZRIdChlSRUxFQVNFX1NUQVRFX1VOU1BFQ0lGSUVEEAASGwoXUkVMRUFTRV9TVEFURV9QUkVQQVJJTkcQARIYChRSRUxFQVNFX1NUQVRFX0NBTkFSWRACEhkKFVJFTEVBU0VfU1RBVEVfUk9MTElORxADEhsKF1JFTEVBU0VfU1RBVEVfU1VDQ0VFREVEEAQSGAoUUkVMRUFTRV9TVEFURV9GQUlMRUQQBRIbChdSRUxFQVNFX1NUQVRFX0NBTkNFTExFRBAGKpwBCgdWZXJkaWN0EhcKE1ZFUkRJQ1RfVU5TUEVDSUZJRUQQABIeChpWRVJESUNUX1RPT19MSVRUTEVfVFJBRkZJQxABEhUKEVZFUkRJQ1RfTk9UX1dPUlNFEAISFwoTVkVSRElDVF9NT1JFX0VSUk9SUxADEhIKDlZFUkRJQ1RfU0xPV0VSEAQSFAoQVkVSRElDVF9VTlBST1ZFRBAFMpkGCgxHcm91cFNlcnZpY2USSgoLQ3JlYXRlR3JvdXASHi5ibGl4YXJkLnYxLkNyZWF0ZUdyb3VwUmVxdWVzdBoRLmJsaXhhcmQudjEuR3JvdXAiCPrKGAQIAxABEkUKCEdldEdyb3VwEhwuYmxpeGFyZC52MS5HZXRPYmplY3RSZXF1ZXN0GhEuYmxpeGFyZC52MS5Hcm91cCII+soYBAgCGAESVAoKTGlzdEdyb3VwcxIeLmJsaXhhcmQudjEuTGlzdE9iamVjdHNSZXF1ZXN0Gh4uYmxpeGFyZC52MS5MaXN0R3JvdXBzUmVzcG9uc2UiBvrKGAIIAhJZCgtXYXRjaEdyb3VwcxIfLmJsaXhhcmQudjEuV2F0Y2hPYmplY3RzUmVxdWVzdBofLmJsaXhhcmQudjEuV2F0Y2hHcm91cHNSZXNwb25zZSIG+soYAggCMAESSgoLVXBkYXRlR3JvdXASHi5ibGl4YXJkLnYxLlVwZGF0ZUdyb3VwUmVxdWVzdBoRLmJsaXhhcmQudjEuR3JvdXAiCPrKGAQIAxABEkgKClNjYWxlR3JvdXASHS5ibGl4YXJkLnYxLlNjYWxlR3JvdXBSZXF1ZXN0GhEuYmxpeGFyZC52MS5Hcm91cCII+soYBAgDEAESRgoJVW5kb0dyb3VwEhwuYmxpeGFyZC52MS5VbmRvR3JvdXBSZXF1ZXN0GhEuYmxpeGFyZC52MS5Hcm91cCII+soYBAgDEAESTAoMUHJvbW90ZUdyb3VwEh8uYmxpeGFyZC52MS5Qcm9tb3RlR3JvdXBSZXF1ZXN0GhEuYmxpeGFyZC52MS5Hcm91cCII+soYBAgDEAESTAoMUmVzdGFydEdyb3VwEh8uYmxpeGFyZC52MS5SZXN0YXJ0R3JvdXBSZXF1ZXN0GhEuYmxpeGFyZC52MS5Hcm91cCII+soYBAgDEAESSwoLRGVsZXRlR3JvdXASHy5ibGl4YXJkLnYxLkRlbGV0ZU9iamVjdFJlcXVlc3QaES5ibGl4YXJkLnYxLkdyb3VwIgj6yhgECAMQAWIGcHJvdG8z", [file_blixard_v1_common, file_blixard_v1_method_rules, file_blixard_v1_object, file_blixard_v1_vm, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChZibGl4YXJkL3YxL2dyb3VwLnByb3RvEgpibGl4YXJkLnYxIqoBCgVHcm91cBImCghtZXRhZGF0YRgBIAEoCzIULmJsaXhhcmQudjEuTWV0YWRhdGESIwoEc3BlYxgCIAEoCzIVLmJsaXhhcmQudjEuR3JvdXBTcGVjEisKCGFzc2lnbmVkGAMgASgLMhkuYmxpeGFyZC52MS5Hcm91cEFzc2lnbmVkEicKBnN0YXR1cxgEIAEoCzIXLmJsaXhhcmQudjEuR3JvdXBTdGF0dXMi+wIKCUdyb3VwU3BlYxIeCgJ2bRgBIAEoCzISLmJsaXhhcmQudjEuVm1TcGVjEhAKCHRlbXBsYXRlGAIgASgJEhIKBWNvdW50GAMgASgNSACIAQESCwoDbWluGAQgASgNEgsKA21heBgFIAEoDRISCgpjcHVfdGFyZ2V0GAYgASgNEhYKDnJlcXVlc3RfdGFyZ2V0GAcgASgNEhIKBXN1cmdlGAggASgNSAGIAQESLgoGY2FuYXJ5GAkgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uSAKIAQESKwoIZGVhZGxpbmUYCiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDgoGYmVmb3JlGAsgASgJEhQKB292ZXJsYXAYDCABKAhIA4gBARIUCgdzdG9wcGVkGG4gASgISASIAQFCCAoGX2NvdW50QggKBl9zdXJnZUIJCgdfY2FuYXJ5QgoKCF9vdmVybGFwQgoKCF9zdG9wcGVkIs4DCg1Hcm91cEFzc2lnbmVkEg0KBWNvdW50GAEgASgNEioKCHZlcnNpb25zGAIgAygLMhguYmxpeGFyZC52MS5Hcm91cFZlcnNpb24SFAoMZ29vZF92ZXJzaW9uGAMgASgNEiUKCHNjYWxpbmdzGAQgAygLMhMuYmxpeGFyZC52MS5TY2FsaW5nEg8KB3Byb2JsZW0YBSABKAkSUQoVdHJpZWRfc2VjcmV0X3ZlcnNpb25zGAkgAygLMjIuYmxpeGFyZC52MS5Hcm91cEFzc2lnbmVkLlRyaWVkU2VjcmV0VmVyc2lvbnNFbnRyeRIcChRsYWNrc19yZXF1ZXN0X2NvdW50cxgPIAEoCBISCgpuZXR3b3JrX2lkGB4gASgJEg8KB2FkZHJlc3MYHyABKAkSGgoNcmVzdW1lZF9jb3VudBhuIAEoDUgAiAEBEh4KEWlzX2NvdW50X2RlY2xhcmVkGFogASgISAGIAQEaOgoYVHJpZWRTZWNyZXRWZXJzaW9uc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoDToCOAFCEAoOX3Jlc3VtZWRfY291bnRCFAoSX2lzX2NvdW50X2RlY2xhcmVkIsEDCgxHcm91cFZlcnNpb24SDgoGbnVtYmVyGAEgASgNEh4KAnZtGAIgASgLMhIuYmxpeGFyZC52MS5WbVNwZWMSEAoIdGVtcGxhdGUYAyABKAkSFAoMaW1hZ2VfZGlnZXN0GAQgASgJEkUKD3NlY3JldF92ZXJzaW9ucxgFIAMoCzIsLmJsaXhhcmQudjEuR3JvdXBWZXJzaW9uLlNlY3JldFZlcnNpb25zRW50cnkSIwoHY3JlYXRlZBgGIAEoCzISLmJsaXhhcmQudjEuQ2hhbmdlEhAKCHJlc3RvcmVzGAcgASgNEiQKB3JlbGVhc2UYCCABKAsyEy5ibGl4YXJkLnYxLlJlbGVhc2USFwoPaXNfaW1hZ2Vfc2hhcmVkGAkgASgIEg4KBmJlZm9yZRgKIAEoCRINCgVjYXVzZRgLIAEoCRIUCgxiYXNlX3ZlcnNpb24YDCABKA0SDwoHY2hhbmdlcxgNIAMoCRIfChFjaGFuZ2VkX3ZhcmlhYmxlcxgOIAMoCUIEgMsYARo1ChNTZWNyZXRWZXJzaW9uc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoDToCOAEiqQMKB1JlbGVhc2USJwoFc3RhdGUYASABKA4yGC5ibGl4YXJkLnYxLlJlbGVhc2VTdGF0ZRIuCgpzdGF0ZV90aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZyZWFzb24YAyABKAkSDwoHbWVzc2FnZRgEIAEoCRInCgV0cmFjZRgFIAEoCzIYLmJsaXhhcmQudjEuVHJhY2VDb250ZXh0EiYKCGV2aWRlbmNlGAYgASgLMhQuYmxpeGFyZC52MS5FdmlkZW5jZRIkCghwcm9tb3RlZBgHIAEoCzISLmJsaXhhcmQudjEuQ2hhbmdlEigKBnBoYXNlcxgIIAMoCzIYLmJsaXhhcmQudjEuUmVsZWFzZVBoYXNlEisKCG9ic2VydmVkGAkgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhMKC2lzX3JlcG9ydGVkGAogASgIEg8KB2pvYl9ydW4YCyABKA0SHAoPbXVzdF9wYXNzX2NoZWNrGAwgASgISACIAQFCEgoQX211c3RfcGFzc19jaGVjayJhCgxSZWxlYXNlUGhhc2USJwoFc3RhdGUYASABKA4yGC5ibGl4YXJkLnYxLlJlbGVhc2VTdGF0ZRIoCgR0aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCKPAgoIRXZpZGVuY2USJAoHdmVyZGljdBgBIAEoDjITLmJsaXhhcmQudjEuVmVyZGljdBIPCgdtZXNzYWdlGAIgASgJEhcKD2ZhaWxlZF90cmFjZV9pZBgDIAEoCRIWCg5mYWlsZWRfc3Bhbl9pZBgGIAEoCRIoCgR0aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIrCgdzb3VyY2VzGAUgAygLMhouYmxpeGFyZC52MS5Tb3VyY2VFdmlkZW5jZRIXCg91bnByb3ZlZF9yb3VuZHMYByABKA0SKwoHcXVlcmllcxjmASABKAsyGS5ibGl4YXJkLnYxLlF1ZXJ5RXZpZGVuY2UiuQEKDVF1ZXJ5RXZpZGVuY2USDgoGcm91bmRzGAEgASgNEicKCG5ld19sb2FkGAIgASgLMhUuYmxpeGFyZC52MS5RdWVyeUxvYWQSJwoIb2xkX2xvYWQYAyABKAsyFS5ibGl4YXJkLnYxLlF1ZXJ5TG9hZBIVCg1lYXJsaWVyX2FkZGVkGAQgASgBEi8KCnN0YXRlbWVudHMYBSADKAsyGy5ibGl4YXJkLnYxLlN0YXRlbWVudENvdW50cyJcCglRdWVyeUxvYWQSEAoIcmVxdWVzdHMYASABKAESFgoOcmVxdWVzdF9zdW1fbXMYAiABKAESDwoHcXVlcmllcxgDIAEoARIUCgxxdWVyeV9zdW1fbXMYBCABKAEibQoPU3RhdGVtZW50Q291bnRzEgwKBHRleHQYASABKAkSDQoFY2FsbHMYAiABKAESEAoIZmFpbHVyZXMYAyABKAESFwoPZHVyYXRpb25fc3VtX21zGAQgASgBEhIKCmVycm9yX2NvZGUYBSABKAkijgMKDlNvdXJjZUV2aWRlbmNlEg4KBnNvdXJjZRgBIAEoCRIsCgluZXdfdG90YWwYAiABKAsyGS5ibGl4YXJkLnYxLlJlcXVlc3RDb3VudHMSLAoJb2xkX3RvdGFsGAMgASgLMhkuYmxpeGFyZC52MS5SZXF1ZXN0Q291bnRzEisKCG5ld19vcGVuGAQgASgLMhkuYmxpeGFyZC52MS5SZXF1ZXN0Q291bnRzEisKCG9sZF9vcGVuGAUgASgLMhkuYmxpeGFyZC52MS5SZXF1ZXN0Q291bnRzEhcKD2Vycm9yX3N1c3BpY2lvbhgGIAEoARIWCg5zbG93X3N1c3BpY2lvbhgHIAEoARIWCg50YWlsX3N1c3BpY2lvbhgIIAEoARITCgtuZXdfd2FpdGluZxgJIAEoARITCgtvbGRfd2FpdGluZxgKIAEoARIWCg5oYW5naW5nX3JvdW5kcxgLIAEoDRIPCgdiYWNrbG9nGAwgASgBEhoKEW9sZF9tZW1iZXJfcm91bmRzGOYBIAEoASJfCg1SZXF1ZXN0Q291bnRzEhAKCHJlcXVlc3RzGAEgASgBEhAKCGZhaWx1cmVzGAIgASgBEhEKCWR1cmF0aW9ucxgDIAMoARIXCg9kdXJhdGlvbl9zdW1fbXMYBCABKAEiagoHU2NhbGluZxIoCgR0aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBISCgpmcm9tX2NvdW50GAIgASgNEhAKCHRvX2NvdW50GAMgASgNEg8KB21lc3NhZ2UYBCABKAkibwoLR3JvdXBTdGF0dXMSKAoHbWVtYmVycxgBIAMoCzIXLmJsaXhhcmQudjEuR3JvdXBNZW1iZXISEAoIc2VydmljZXMYAiADKAkSEgoKdW5yZWxlYXNlZBgDIAMoCRIQCghpc19zaG9ydBgEIAEoCCKFAQoLR3JvdXBNZW1iZXISDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgNEgwKBG5vZGUYAyABKAkSDwoHcHJvYmxlbRgEIAEoCRIQCghyZXN0YXJ0cxgFIAEoDRISCgppc19sZWF2aW5nGAYgASgIEhIKCmNyYXNoX2xvb3AYByABKAki2QEKEkNyZWF0ZUdyb3VwUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEjoKBmxhYmVscxgEIAMoCzIqLmJsaXhhcmQudjEuQ3JlYXRlR3JvdXBSZXF1ZXN0LkxhYmVsc0VudHJ5EiMKBHNwZWMYBSABKAsyFS5ibGl4YXJkLnYxLkdyb3VwU3BlYxotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIpsCChJVcGRhdGVHcm91cFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRI6CgZsYWJlbHMYBCADKAsyKi5ibGl4YXJkLnYxLlVwZGF0ZUdyb3VwUmVxdWVzdC5MYWJlbHNFbnRyeRIjCgRzcGVjGAUgASgLMhUuYmxpeGFyZC52MS5Hcm91cFNwZWMSFAoMcmVzZXRfZmllbGRzGAYgAygJEhYKDnJlbW92ZWRfbGFiZWxzGAcgAygJEhIKCmdlbmVyYXRpb24YCCABKA0aLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJ6ChFTY2FsZUdyb3VwUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEhIKCmdlbmVyYXRpb24YBCABKA0SEgoFY291bnQYBSABKA1IAIgBAUIICgZfY291bnQibwoQVW5kb0dyb3VwUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEhIKCmdlbmVyYXRpb24YBCABKA0SEgoKdG9fdmVyc2lvbhgFIAEoDSJeChNQcm9tb3RlR3JvdXBSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSEgoKZ2VuZXJhdGlvbhgEIAEoDSJeChNSZXN0YXJ0R3JvdXBSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSEgoKZ2VuZXJhdGlvbhgEIAEoDSJPChJMaXN0R3JvdXBzUmVzcG9uc2USIAoFaXRlbXMYASADKAsyES5ibGl4YXJkLnYxLkdyb3VwEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSJpChNXYXRjaEdyb3Vwc1Jlc3BvbnNlEiQKB2NoYW5nZWQYASABKAsyES5ibGl4YXJkLnYxLkdyb3VwSAASEQoHZGVsZXRlZBgCIAEoCUgAEhAKBnN5bmNlZBgDIAEoCEgAQgcKBWV2ZW50KtMBCgxSZWxlYXNlU3RhdGUSHQoZUkVMRUFTRV9TVEFURV9VTlNQRUNJRklFRBAAEhsKF1JFTEVBU0VfU1RBVEVfUFJFUEFSSU5HEAESGAoUUkVMRUFTRV9TVEFURV9DQU5BUlkQAhIZChVSRUxFQVNFX1NUQVRFX1JPTExJTkcQAxIbChdSRUxFQVNFX1NUQVRFX1NVQ0NFRURFRBAEEhgKFFJFTEVBU0VfU1RBVEVfRkFJTEVEEAUSGwoXUkVMRUFTRV9TVEFURV9DQU5DRUxMRUQQBiqcAQoHVmVyZGljdBIXChNWRVJESUNUX1VOU1BFQ0lGSUVEEAASHgoaVkVSRElDVF9UT09fTElUVExFX1RSQUZGSUMQARIVChFWRVJESUNUX05PVF9XT1JTRRACEhcKE1ZFUkRJQ1RfTU9SRV9FUlJPUlMQAxISCg5WRVJESUNUX1NMT1dFUhAEEhQKEFZFUkRJQ1RfVU5QUk9WRUQQBTKZBgoMR3JvdXBTZXJ2aWNlEkoKC0NyZWF0ZUdyb3VwEh4uYmxpeGFyZC52MS5DcmVhdGVHcm91cFJlcXVlc3QaES5ibGl4YXJkLnYxLkdyb3VwIgj6yhgECAMQARJFCghHZXRHcm91cBIcLmJsaXhhcmQudjEuR2V0T2JqZWN0UmVxdWVzdBoRLmJsaXhhcmQudjEuR3JvdXAiCPrKGAQIAhgBElQKCkxpc3RHcm91cHMSHi5ibGl4YXJkLnYxLkxpc3RPYmplY3RzUmVxdWVzdBoeLmJsaXhhcmQudjEuTGlzdEdyb3Vwc1Jlc3BvbnNlIgb6yhgCCAISWQoLV2F0Y2hHcm91cHMSHy5ibGl4YXJkLnYxLldhdGNoT2JqZWN0c1JlcXVlc3QaHy5ibGl4YXJkLnYxLldhdGNoR3JvdXBzUmVzcG9uc2UiBvrKGAIIAjABEkoKC1VwZGF0ZUdyb3VwEh4uYmxpeGFyZC52MS5VcGRhdGVHcm91cFJlcXVlc3QaES5ibGl4YXJkLnYxLkdyb3VwIgj6yhgECAMQARJICgpTY2FsZUdyb3VwEh0uYmxpeGFyZC52MS5TY2FsZUdyb3VwUmVxdWVzdBoRLmJsaXhhcmQudjEuR3JvdXAiCPrKGAQIAxABEkYKCVVuZG9Hcm91cBIcLmJsaXhhcmQudjEuVW5kb0dyb3VwUmVxdWVzdBoRLmJsaXhhcmQudjEuR3JvdXAiCPrKGAQIAxABEkwKDFByb21vdGVHcm91cBIfLmJsaXhhcmQudjEuUHJvbW90ZUdyb3VwUmVxdWVzdBoRLmJsaXhhcmQudjEuR3JvdXAiCPrKGAQIAxABEkwKDFJlc3RhcnRHcm91cBIfLmJsaXhhcmQudjEuUmVzdGFydEdyb3VwUmVxdWVzdBoRLmJsaXhhcmQudjEuR3JvdXAiCPrKGAQIAxABEksKC0RlbGV0ZUdyb3VwEh8uYmxpeGFyZC52MS5EZWxldGVPYmplY3RSZXF1ZXN0GhEuYmxpeGFyZC52MS5Hcm91cCII+soYBAgDEAFiBnByb3RvMw", [file_blixard_v1_common, file_blixard_v1_method_rules, file_blixard_v1_object, file_blixard_v1_vm, file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Group
@@ -509,6 +509,13 @@ export type Evidence = Message<"blixard.v1.Evidence"> & {
    * @generated from field: uint32 unproved_rounds = 7;
    */
   unprovedRounds: number;
+
+  /**
+   * Absent: the new version has sent no query that a node could read.
+   *
+   * @generated from field: blixard.v1.QueryEvidence queries = 230;
+   */
+  queries?: QueryEvidence | undefined;
 };
 
 /**
@@ -519,6 +526,124 @@ export const EvidenceSchema: GenMessage<Evidence> = /*@__PURE__*/
   messageDesc(file_blixard_v1_group, 6);
 
 /**
+ * Compares the queries that each version makes for a request, in periods of a minute or more.
+ *
+ * @generated from message blixard.v1.QueryEvidence
+ */
+export type QueryEvidence = Message<"blixard.v1.QueryEvidence"> & {
+  /**
+   * The present period has had so many rounds, and these loads.
+   *
+   * @generated from field: uint32 rounds = 1;
+   */
+  rounds: number;
+
+  /**
+   * @generated from field: blixard.v1.QueryLoad new_load = 2;
+   */
+  newLoad?: QueryLoad | undefined;
+
+  /**
+   * @generated from field: blixard.v1.QueryLoad old_load = 3;
+   */
+  oldLoad?: QueryLoad | undefined;
+
+  /**
+   * In the period before, a request of the new version made so many more queries, and was slower for it. 0: it was not.
+   *
+   * @generated from field: double earlier_added = 4;
+   */
+  earlierAdded: number;
+
+  /**
+   * The statements of the new version that fail most, are sent most, and take longest.
+   *
+   * @generated from field: repeated blixard.v1.StatementCounts statements = 5;
+   */
+  statements: StatementCounts[];
+};
+
+/**
+ * Describes the message blixard.v1.QueryEvidence.
+ * Use `create(QueryEvidenceSchema)` to create a new message.
+ */
+export const QueryEvidenceSchema: GenMessage<QueryEvidence> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_group, 7);
+
+/**
+ * @generated from message blixard.v1.QueryLoad
+ */
+export type QueryLoad = Message<"blixard.v1.QueryLoad"> & {
+  /**
+   * @generated from field: double requests = 1;
+   */
+  requests: number;
+
+  /**
+   * @generated from field: double request_sum_ms = 2;
+   */
+  requestSumMs: number;
+
+  /**
+   * @generated from field: double queries = 3;
+   */
+  queries: number;
+
+  /**
+   * @generated from field: double query_sum_ms = 4;
+   */
+  querySumMs: number;
+};
+
+/**
+ * Describes the message blixard.v1.QueryLoad.
+ * Use `create(QueryLoadSchema)` to create a new message.
+ */
+export const QueryLoadSchema: GenMessage<QueryLoad> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_group, 8);
+
+/**
+ * @generated from message blixard.v1.StatementCounts
+ */
+export type StatementCounts = Message<"blixard.v1.StatementCounts"> & {
+  /**
+   * It has no values, as in "SELECT * FROM orders WHERE id = ?", and may be shortened.
+   *
+   * @generated from field: string text = 1;
+   */
+  text: string;
+
+  /**
+   * @generated from field: double calls = 2;
+   */
+  calls: number;
+
+  /**
+   * @generated from field: double failures = 3;
+   */
+  failures: number;
+
+  /**
+   * @generated from field: double duration_sum_ms = 4;
+   */
+  durationSumMs: number;
+
+  /**
+   * The database's code for the last failure, such as "42703".
+   *
+   * @generated from field: string error_code = 5;
+   */
+  errorCode: string;
+};
+
+/**
+ * Describes the message blixard.v1.StatementCounts.
+ * Use `create(StatementCountsSchema)` to create a new message.
+ */
+export const StatementCountsSchema: GenMessage<StatementCounts> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_group, 9);
+
+/**
  * What one source has seen of both versions. A new leader continues from it.
  *
  * @generated from message blixard.v1.SourceEvidence
@@ -526,6 +651,7 @@ export const EvidenceSchema: GenMessage<Evidence> = /*@__PURE__*/
 export type SourceEvidence = Message<"blixard.v1.SourceEvidence"> & {
   /**
    * "edge" for routes, "connections" for published TCP ports, or the application's "metrics" or "spans".
+   * From the members' traffic, "calls" are the requests that they answer, and "queries" those that they send to databases.
    *
    * @generated from field: string source = 1;
    */
@@ -595,6 +721,13 @@ export type SourceEvidence = Message<"blixard.v1.SourceEvidence"> & {
    * @generated from field: double backlog = 12;
    */
   backlog: number;
+
+  /**
+   * `old_total` covers so many rounds of one member. Only the queries need it.
+   *
+   * @generated from field: double old_member_rounds = 230;
+   */
+  oldMemberRounds: number;
 };
 
 /**
@@ -602,7 +735,7 @@ export type SourceEvidence = Message<"blixard.v1.SourceEvidence"> & {
  * Use `create(SourceEvidenceSchema)` to create a new message.
  */
 export const SourceEvidenceSchema: GenMessage<SourceEvidence> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 7);
+  messageDesc(file_blixard_v1_group, 10);
 
 /**
  * @generated from message blixard.v1.RequestCounts
@@ -636,7 +769,7 @@ export type RequestCounts = Message<"blixard.v1.RequestCounts"> & {
  * Use `create(RequestCountsSchema)` to create a new message.
  */
 export const RequestCountsSchema: GenMessage<RequestCounts> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 8);
+  messageDesc(file_blixard_v1_group, 11);
 
 /**
  * @generated from message blixard.v1.Scaling
@@ -670,7 +803,7 @@ export type Scaling = Message<"blixard.v1.Scaling"> & {
  * Use `create(ScalingSchema)` to create a new message.
  */
 export const ScalingSchema: GenMessage<Scaling> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 9);
+  messageDesc(file_blixard_v1_group, 12);
 
 /**
  * @generated from message blixard.v1.GroupStatus
@@ -710,7 +843,7 @@ export type GroupStatus = Message<"blixard.v1.GroupStatus"> & {
  * Use `create(GroupStatusSchema)` to create a new message.
  */
 export const GroupStatusSchema: GenMessage<GroupStatus> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 10);
+  messageDesc(file_blixard_v1_group, 13);
 
 /**
  * @generated from message blixard.v1.GroupMember
@@ -763,7 +896,7 @@ export type GroupMember = Message<"blixard.v1.GroupMember"> & {
  * Use `create(GroupMemberSchema)` to create a new message.
  */
 export const GroupMemberSchema: GenMessage<GroupMember> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 11);
+  messageDesc(file_blixard_v1_group, 14);
 
 /**
  * @generated from message blixard.v1.CreateGroupRequest
@@ -804,7 +937,7 @@ export type CreateGroupRequest = Message<"blixard.v1.CreateGroupRequest"> & {
  * Use `create(CreateGroupRequestSchema)` to create a new message.
  */
 export const CreateGroupRequestSchema: GenMessage<CreateGroupRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 12);
+  messageDesc(file_blixard_v1_group, 15);
 
 /**
  * Its fields work as in UpdateProjectRequest. Variables, secrets, disks and volumes are added to those of the group.
@@ -859,7 +992,7 @@ export type UpdateGroupRequest = Message<"blixard.v1.UpdateGroupRequest"> & {
  * Use `create(UpdateGroupRequestSchema)` to create a new message.
  */
 export const UpdateGroupRequestSchema: GenMessage<UpdateGroupRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 13);
+  messageDesc(file_blixard_v1_group, 16);
 
 /**
  * @generated from message blixard.v1.ScaleGroupRequest
@@ -902,7 +1035,7 @@ export type ScaleGroupRequest = Message<"blixard.v1.ScaleGroupRequest"> & {
  * Use `create(ScaleGroupRequestSchema)` to create a new message.
  */
 export const ScaleGroupRequestSchema: GenMessage<ScaleGroupRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 14);
+  messageDesc(file_blixard_v1_group, 17);
 
 /**
  * @generated from message blixard.v1.UndoGroupRequest
@@ -945,7 +1078,7 @@ export type UndoGroupRequest = Message<"blixard.v1.UndoGroupRequest"> & {
  * Use `create(UndoGroupRequestSchema)` to create a new message.
  */
 export const UndoGroupRequestSchema: GenMessage<UndoGroupRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 15);
+  messageDesc(file_blixard_v1_group, 18);
 
 /**
  * @generated from message blixard.v1.PromoteGroupRequest
@@ -981,7 +1114,7 @@ export type PromoteGroupRequest = Message<"blixard.v1.PromoteGroupRequest"> & {
  * Use `create(PromoteGroupRequestSchema)` to create a new message.
  */
 export const PromoteGroupRequestSchema: GenMessage<PromoteGroupRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 16);
+  messageDesc(file_blixard_v1_group, 19);
 
 /**
  * @generated from message blixard.v1.RestartGroupRequest
@@ -1017,7 +1150,7 @@ export type RestartGroupRequest = Message<"blixard.v1.RestartGroupRequest"> & {
  * Use `create(RestartGroupRequestSchema)` to create a new message.
  */
 export const RestartGroupRequestSchema: GenMessage<RestartGroupRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 17);
+  messageDesc(file_blixard_v1_group, 20);
 
 /**
  * @generated from message blixard.v1.ListGroupsResponse
@@ -1039,7 +1172,7 @@ export type ListGroupsResponse = Message<"blixard.v1.ListGroupsResponse"> & {
  * Use `create(ListGroupsResponseSchema)` to create a new message.
  */
 export const ListGroupsResponseSchema: GenMessage<ListGroupsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 18);
+  messageDesc(file_blixard_v1_group, 21);
 
 /**
  * Its events are those of WatchProjectsResponse.
@@ -1076,7 +1209,7 @@ export type WatchGroupsResponse = Message<"blixard.v1.WatchGroupsResponse"> & {
  * Use `create(WatchGroupsResponseSchema)` to create a new message.
  */
 export const WatchGroupsResponseSchema: GenMessage<WatchGroupsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 19);
+  messageDesc(file_blixard_v1_group, 22);
 
 /**
  * @generated from enum blixard.v1.ReleaseState
