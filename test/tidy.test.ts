@@ -61,6 +61,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   trust: ["model", "process"],
   agent: [
     "model",
+    "calls/shapes/mask-sql.ts",
     "kinds",
     "trace",
     "runtime",

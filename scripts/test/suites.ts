@@ -118,6 +118,7 @@ export const SUITES: readonly Suite[] = [
   { ...QUICK, files: filesIn("test/integration", ...QUICK_PROGRAMS), sharedProcess: "programs" },
   { ...QUICK, files: filesIn("test/integration", ...QUICK_ALONE) },
   { ...CI, files: filesIn("test/integration", "image-builds"), needs: ["buildah", "podman"] },
+  { ...CI, files: filesIn("test/integration", "database-questions"), needs: ["database-servers"] },
   { ...LONG, files: filesIn("test/integration", "ntfy"), needs: ["ntfy"] },
   { ...LONG, files: filesIn("test/integration", "reading-calls") },
   { ...CI, files: ["test/integration/**"] },

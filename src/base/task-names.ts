@@ -24,6 +24,7 @@ export type TaskName =
   | "floating_address"
   | "guardian"
   | "guest_agent"
+  | "guest_database"
   | "guest_journal"
   | "guest_leases"
   | "guest_telemetry"

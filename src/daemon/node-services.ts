@@ -40,7 +40,7 @@ export function createNodeServices(
     examine: link.examine,
     images,
     diagnose: node.diagnose,
-    checkSelf: (signal) => checkSelf(environment, { agent, networks: node.networks }, signal),
+    checkSelf: (signal) => checkSelf(environment, { ...node, agent }, signal),
     isDiskFull,
     clock,
     tasks: telemetry.tasks,

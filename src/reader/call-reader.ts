@@ -37,6 +37,7 @@ export interface CallReader {
 export interface SlowCall {
   readonly vmId: string;
   readonly protocol: string;
+  readonly callerNodeId: string;
   readonly client: { readonly address: string; readonly port: number };
   /** Unix times in ms, by the clock of the caller's node. */
   readonly startTimeMs: number;
@@ -109,7 +110,7 @@ export function createCallReader(options: CallReaderOptions): CallReader {
       const context = contexts[index];
       const claim = context && claimOfCall(vm.member.networkId, call, context);
       if (claim === undefined) continue;
-      if (call.side === "server") announceSlowCall(vmId, claim);
+      if (call.side === "server") announceSlowCall(vmId, nodeId, claim);
       else sendClaim(claim, vm.parties.membersAt(claim.serverAddress, claim.serverPort));
     }
   }
@@ -134,16 +135,17 @@ export function createCallReader(options: CallReaderOptions): CallReader {
       const members = parties.membersAt(claim.serverAddress, claim.serverPort);
       const vmIds = members.filter((member) => member.nodeId === nodeId).map(({ id }) => id);
       if (isRequestProtocol(claim.protocol)) reading.claim(vmIds, claim);
-      else for (const vmId of vmIds) announceSlowCall(vmId, claim);
+      else for (const vmId of vmIds) announceSlowCall(vmId, from, claim);
     }
   }
 
-  function announceSlowCall(vmId: string, claim: CallClaim): void {
+  function announceSlowCall(vmId: string, callerNodeId: string, claim: CallClaim): void {
     const { protocol, clientAddress: address, clientPort: port, startTimeMs, traceId, spanId } = claim;
     const times = { startTimeMs, endTimeMs: startTimeMs + claim.durationMs };
     options.onSlowCall?.({
       vmId,
       protocol,
+      callerNodeId,
       client: { address, port },
       ...times,
       context: { traceId, spanId, sampled: true },

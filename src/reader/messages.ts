@@ -5,6 +5,7 @@
 import * as z from "zod/mini";
 import type { CallClaim } from "#model/calls/call-claim.ts";
 import { callDurationBoundsMs } from "#model/calls/call-counts.ts";
+import { MAXIMUM_LOCKS } from "#model/calls/held-locks.ts";
 import { callOutcomes, callProtocols, parentKinds } from "#model/calls/observed-calls.ts";
 
 export interface TapSettings {
@@ -80,6 +81,12 @@ const callSchema = z.object({
   parentKind: z.optional(z.enum(parentKinds)),
 });
 
+const sessionSchema = z.object({
+  address: text,
+  port: count,
+  locks: z.readonly(z.array(z.object({ text, target: optionalText })).check(z.maxLength(MAXIMUM_LOCKS))),
+});
+
 export const reportSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("counts"), vmId: text, timeMs: amount, rows: z.array(rowSchema) }),
   z.object({
@@ -96,6 +103,7 @@ export const reportSchema = z.discriminatedUnion("kind", [
     system: z.enum(["postgresql", "mysql", "mariadb", "redis"]),
     port: count,
     waitedMs: z.optional(amount),
+    sessions: z.optional(z.readonly(z.array(sessionSchema))),
   }),
   /** It comes regularly, also without losses, and so shows that the reader works. */
   z.object({

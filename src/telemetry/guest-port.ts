@@ -74,7 +74,12 @@ export interface MemberCounts {
   /** Do not keep the counter: that of an idle member is removed. */
   counterOf(vmId: string, source: CountSource): RequestCounter;
   /** Counts what was read from the traffic of a VM of this node. */
-  addTraffic(vmId: string, source: "calls" | "queries", counts: RequestCounts, parts?: readonly StatementCounts[]): void;
+  addTraffic(
+    vmId: string,
+    source: "calls" | "queries",
+    counts: RequestCounts,
+    parts?: readonly StatementCounts[],
+  ): void;
   /** @param role its part in a comparison, which takes its counts. Undefined: only its load is read */
   read(vmId: string, role: "new" | "old" | undefined): Pick<MemberReading, "isDisturbed" | "sources">;
   recall(vmId: string, period: PastPeriod): Pick<MemberReading, "isDisturbed" | "sources">;

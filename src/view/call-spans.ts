@@ -63,7 +63,7 @@ export function showCalls(spans: readonly Span[], keepsAll: boolean): readonly S
 
 /** The node has learned this from the database itself. */
 function isAskedOfDatabase(span: Span): boolean {
-  return !isReadCall(span) && "blixard.db.wait.type" in span.attributes;
+  return !isReadCall(span) && (span.name === "db.activity" || "blixard.db.wait.type" in span.attributes);
 }
 
 /** The legend of the marks that these spans have. */

@@ -47,13 +47,22 @@ for (const [where, story] of places) {
       const message =
         /^version 7 took \d+ ms for a request on average, version 6 \d+ ms; a request makes 40 queries instead of 3, most often `SELECT \* FROM products WHERE id = \?`$/;
       for (const sources of [["calls"], ["edge", "calls"], ["edge", "spans", "calls"]] as const)
-        await assertRejected(play(page, () => ({ ofRequest }), { ...story, sources }), 160, message);
+        await assertRejected(
+          play(page, () => ({ ofRequest }), { ...story, sources }),
+          160,
+          message,
+        );
     });
 
     test("goes back sooner if those queries make its pages much slower", async () => {
       const ofRequest = [orders, { text: FIND_PRODUCT, count: 37, eachMs: 10 }];
-      const message = /^version 7 took longer than 100 ms .*; a request makes 40 queries instead of 3, most often .*products/;
-      await assertRejected(play(page, () => ({ ofRequest }), { ...story, sources: ["edge", "calls"] }), 80, message);
+      const message =
+        /^version 7 took longer than 100 ms .*; a request makes 40 queries instead of 3, most often .*products/;
+      await assertRejected(
+        play(page, () => ({ ofRequest }), { ...story, sources: ["edge", "calls"] }),
+        80,
+        message,
+      );
     });
 
     test("stays if its pages make 40 queries and are no slower", async () => {
@@ -70,12 +79,21 @@ for (const [where, story] of places) {
 
     test("goes back if one slow query delays its pages, and the message names that", async () => {
       const ofRequest = [orders, { text: "SELECT count(*) FROM events", count: 1, eachMs: 400 }];
-      const message = /; the queries of a request take 40\d ms instead of 3 ms, above all `SELECT count\(\*\) FROM events`$/;
-      await assertRejected(play(page, () => ({ ofRequest }), story), 80, message);
+      const message =
+        /; the queries of a request take 40\d ms instead of 3 ms, above all `SELECT count\(\*\) FROM events`$/;
+      await assertRejected(
+        play(page, () => ({ ofRequest }), story),
+        80,
+        message,
+      );
     });
 
     test("goes back if it fails the requests of other VMs, without a route or an SDK", async () => {
-      await assertRejected(play(page, () => ({ failing: 0.3 }), story), 80, /^version 7 failed \d+ of \d+ requests/);
+      await assertRejected(
+        play(page, () => ({ failing: 0.3 }), story),
+        80,
+        /^version 7 failed \d+ of \d+ requests/,
+      );
     });
 
     for (const errorCode of ["42703", "23502"]) {
@@ -84,14 +102,20 @@ for (const [where, story] of places) {
         const message = new RegExp(
           `^version 7 failed \\d+ of \\d+ queries, version 6 none of \\d+; the database answered \`UPDATE jobs SET done = \\?\` with error ${errorCode}$`,
         );
-        await assertRejected(play(worker, () => ({ background }), story), 80, message);
+        await assertRejected(
+          play(worker, () => ({ background }), story),
+          80,
+          message,
+        );
       });
     }
 
     test("stays if it is a worker that runs slow queries, or whose database is away", async () => {
       const slow = [{ ...orders, eachMs: 5000 }];
       await assertAccepted(play(worker, () => ({ background: slow }), story));
-      await assertAccepted(play(worker, () => ({ background: [{ ...orders, failing: 1, errorCode: "57P03" }] }), story));
+      await assertAccepted(
+        play(worker, () => ({ background: [{ ...orders, failing: 1, errorCode: "57P03" }] }), story),
+      );
     });
 
     test("stays if it refuses the few requests of other VMs while it starts", async () => {
@@ -107,7 +131,11 @@ test("a worker that fails all of its few queries does not pass for want of traff
     background: second % 30 === 0 ? [{ ...orders, count: 1, failing: member === 0 ? 1 : 0, errorCode: "42601" }] : [],
   });
   const story = { behave: everyHalfMinute, canarySeconds: 120 };
-  await assertRejected(play(worker, () => ({}), story), 900, /failed (\d+) of \1 queries.* with error 42601$/);
+  await assertRejected(
+    play(worker, () => ({}), story),
+    900,
+    /failed (\d+) of \1 queries.* with error 42601$/,
+  );
 });
 
 test("requests that a route has counted are not judged a second time", async () => {

@@ -48,7 +48,13 @@ export function aGoodReleaseWithDatabase(random: SeededRandom, isInPlace = false
     if (member === 0 && second < migrationSeconds)
       background.push({ text: "SELECT * FROM migrations", count: 5, eachMs: 150, failing: 0.6, errorCode: "42P01" });
     if (timerSeconds !== undefined && (second + member) % timerSeconds === 0)
-      background.push({ text: "SELECT * FROM pg_stat_statements", count: 1, eachMs: 1, failing: 1, errorCode: "42P01" });
+      background.push({
+        text: "SELECT * FROM pg_stat_statements",
+        count: 1,
+        eachMs: 1,
+        failing: 1,
+        errorCode: "42P01",
+      });
     const behaviour = story.behave(member, second);
     return { ...behaviour, medianMs: behaviour.medianMs + (runsBatch ? 5 : 0), ofRequest: usual, background };
   }

@@ -118,7 +118,8 @@ export async function playRelease(story: ReleaseStory, random: SeededRandom) {
       histogram.durations[bucket] = (histogram.durations[bucket] ?? 0) + 1;
     }
     if (answered) {
-      const pages = answered.calls > 0 ? [{ side: "server", protocol: "http", text: "GET /", ...answered } as const] : [];
+      const pages =
+        answered.calls > 0 ? [{ side: "server", protocol: "http", text: "GET /", ...answered } as const] : [];
       const sent = [...sendQueries(ofRequest, answered.calls, random), ...sendQueries(background, 1, random)];
       countTraffic(counts, member.vmId, [...pages, ...sent]);
     }

@@ -6,6 +6,7 @@ export type Need =
   | "browser"
   | "buildah"
   | "compiler"
+  | "database-servers"
   | "disk-tools"
   | "docker-compose"
   | "etcd-versions"

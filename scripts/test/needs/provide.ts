@@ -17,6 +17,7 @@ const PROVIDERS: Readonly<Record<Need, Provider>> = {
   browser: fromDebian("chromium"),
   buildah: fromDebian("buildah"),
   compiler: fromDebian("gcc", "libc6-dev", "binutils"),
+  "database-servers": fromDebian("postgresql", "mariadb-server", "redis-server"),
   "disk-tools": fromDebian(
     "grub-pc-bin",
     "grub-efi-amd64-bin",

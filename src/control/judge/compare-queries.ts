@@ -109,7 +109,9 @@ export function makesTooManyQueries(evidence: QueryEvidence): boolean {
 
 /** More time may prove it. */
 export function mayMakeTooManyQueries(evidence: QueryEvidence | undefined): boolean {
-  return evidence !== undefined && (addedQueriesOf(evidence) > 0 || (evidence.earlierAdded > 0 && !isComplete(evidence)));
+  return (
+    evidence !== undefined && (addedQueriesOf(evidence) > 0 || (evidence.earlierAdded > 0 && !isComplete(evidence)))
+  );
 }
 
 export function leadingStatement(evidence: QueryEvidence | undefined, measure: Measure): StatementCounts | undefined {

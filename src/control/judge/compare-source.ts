@@ -9,7 +9,13 @@
  */
 import { create } from "@bufbuild/protobuf";
 import { type SourceEvidence, SourceEvidenceSchema } from "#gen/api/blixard/v1/group_pb.ts";
-import { bucketOfDuration, isReadFromTraffic, LEAST_SLOW_MS, type RequestCounts, sumCounts } from "#model/group/request-counts.ts";
+import {
+  bucketOfDuration,
+  isReadFromTraffic,
+  LEAST_SLOW_MS,
+  type RequestCounts,
+  sumCounts,
+} from "#model/group/request-counts.ts";
 import { durationBoundsMs, durationQuantileMs } from "#model/network/traffic.ts";
 
 /** The members of one version have done this in one round. */

@@ -34,7 +34,11 @@ export function judgeRequests({ evidence, observedMs, wantedMs, patienceMs }: Co
       ? { kind: "pending", reason: reasons.unproved, message: `it waits for more good requests, because ${message}` }
       : { kind: "bad", reason: reasons.unproved, message: end };
   }
-  const doubtMs = mayMakeTooManyQueries(evidence?.queries) ? DOUBT_ABOUT_QUERIES_MS : sources.some(isSuspect) ? DOUBT_MS : 0;
+  const doubtMs = mayMakeTooManyQueries(evidence?.queries)
+    ? DOUBT_ABOUT_QUERIES_MS
+    : sources.some(isSuspect)
+      ? DOUBT_MS
+      : 0;
   const isOver = observedMs >= wantedMs + doubtMs;
   return isOver ? { kind: "good", reason: "serving", message } : { kind: "pending", reason: "observing", message: "" };
 }

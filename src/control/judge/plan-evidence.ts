@@ -87,7 +87,12 @@ export function planEvidence(before: Evidence, round: Round, versions: Versions)
     return { ...next, verdict, message, ...exampleOf(round, finding.kind) };
   }
   if (queries !== undefined && makesTooManyQueries(queries))
-    return { ...next, verdict: Verdict.SLOWER, message: describeManyQueries(queries, versions), ...exampleOf(round, "slow") };
+    return {
+      ...next,
+      verdict: Verdict.SLOWER,
+      message: describeManyQueries(queries, versions),
+      ...exampleOf(round, "slow"),
+    };
   const result = judgeUnproved(judged, queries, versions) ?? judgeHarmless(judged, versions);
   const unprovedRounds = result.verdict === Verdict.UNPROVED ? before.unprovedRounds + 1 : 0;
   return { ...next, ...result, unprovedRounds, ...exampleOf(round, "errors") };

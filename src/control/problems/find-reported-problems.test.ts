@@ -90,3 +90,26 @@ test("a node's certificate is a problem two weeks before it expires", () => {
   const titles = [15, 13, -1].map((days) => find({ a: expiringIn(days) }).map(({ title }) => title));
   assert.deepEqual(titles, [[], ["A certificate of a expires soon"], ["A certificate of a has expired"]]);
 });
+
+test("a database with few connections left is a problem that says who has them, and why", () => {
+  const database = {
+    vmId: intent.id,
+    system: "postgresql",
+    used: 94,
+    limit: 97,
+    client: "group/web",
+    clientShare: 0.85,
+  };
+  const findOne = (more: object) => find({ a: { fillingDatabases: [{ ...database, ...more }] } })[0] ?? assert.fail();
+  const leak = findOne({ idleShare: 0.95 });
+  assert.equal(leak.title, "PostgreSQL in VM db has few connections left");
+  assert.equal(
+    leak.reason,
+    "94 of its 97 connections are in use. 85 % of them belong to web, and 95 % of those are idle.",
+  );
+  assert.match(leak.advice, /pool smaller.*`max_connections`/);
+  assert.match(findOne({ waitingShare: 1 }).reason, /100 % of those wait for a lock\.$/);
+  const full = findOne({ used: 0, limit: 0, client: "\u001b[2J" });
+  assert.deepEqual([full.title, full.reason], ["PostgreSQL in VM db has no connection left", "It refuses new ones."]);
+  assert.deepEqual(find({ b: { fillingDatabases: [database] } }), []);
+});

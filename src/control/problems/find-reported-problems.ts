@@ -16,6 +16,7 @@ import { minuteText, timeFromMessage } from "#wire/common-codec.ts";
 import { listedVmToMessage } from "#wire/vm-message.ts";
 import { findNodeWarning } from "./find-cluster-problems.ts";
 import { findFailingRequests } from "./find-failing-requests.ts";
+import { findFillingDatabases } from "./find-filling-databases.ts";
 import { capitalized, type Finding, grace, NAMED, sentences, type Survey, THE_CLUSTER } from "./finding.ts";
 import { OF_CLUSTER } from "./list-problems.ts";
 import { about } from "./object-findings.ts";
@@ -41,6 +42,7 @@ const reportedKinds: ReadonlySet<string> = new Set([
   "node_warning",
   "task_failing",
   "disk_filling",
+  "connections_filling",
   "certificate_expiring",
   "telemetry_lost",
   "network_broken",
@@ -59,6 +61,7 @@ export function findReportedProblems(survey: Survey, { answers, measured }: Node
   return [
     ...nodes.flatMap((node) => [...findNodeWarning(node, measured.get(node.id) ?? []), ...findFullDisk(node, answers)]),
     ...known.flatMap((answer) => [...findFullGuests(view, answer), ...findOwnCertificates(survey, answer)]),
+    ...known.flatMap(([node, check]) => findFillingDatabases(view, node.id, check.fillingDatabases)),
     ...current.flatMap((answer) => findFailingTasks(view, answer, silentIds)),
     ...findLostTelemetry(view, current),
     ...findBrokenNetworks(view, current),

@@ -26,6 +26,7 @@ export type ProblemKind =
   | "requests_failing"
   | "job_failed"
   | "disk_filling"
+  | "connections_filling"
   | "copy_missing"
   | "copies_differ"
   | "backup_failed"

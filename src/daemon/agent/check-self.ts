@@ -17,7 +17,7 @@ function isInDanger(space: DiskSpace): boolean {
 
 export async function checkSelf(
   { telemetry, diskSpace }: Pick<StartEnvironment, "telemetry" | "diskSpace">,
-  { agent, networks }: Pick<LocalNode, "agent" | "networks">,
+  { agent, networks, databases }: Pick<LocalNode, "agent" | "networks" | "databases">,
   signal: AbortSignal,
 ): Promise<CheckNodeResponse> {
   const guests = await agent.usage.currentVms(new Set(agent.vms.map(({ vmId }) => vmId)), signal);
@@ -40,6 +40,7 @@ export async function checkSelf(
     fillingGuests: guests
       .map(({ vmId, fileSystems }) => ({ vmId, fileSystems: fileSystems.filter(isNearlyFull) }))
       .filter(({ fileSystems }) => fileSystems.length > 0),
+    fillingDatabases: [...(databases?.listFilling() ?? [])],
     ...(space !== undefined && isInDanger(space) && { fillingDisk: space }),
     certificates: Array.from(listCertificates(telemetry.metrics), ([role, expiryTimeMs]) => {
       return { role, expiryTime: timeToMessage(expiryTimeMs) };

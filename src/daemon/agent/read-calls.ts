@@ -1,36 +1,50 @@
-/** Puts the reader of calls together, and follows which projects have turned it off. */
+/** Puts the reader of calls together with what asks the databases and what judges releases, and follows which projects have turned it off. */
 import { resolve } from "node:path";
+import type { Agent } from "#agent/agent.ts";
+import { createDatabases, type Databases } from "#agent/database/databases.ts";
 import type { NodeObjects } from "#agent/node/node-objects.ts";
 import { peerKind } from "#kinds/declared/network/network-members.ts";
 import { unreadProjectKind } from "#kinds/declared/project.ts";
+import { provenOffsetMs } from "#model/cluster/node-link.ts";
 import type { PlaneWithTaps } from "#network/guest-taps.ts";
 import { createClaimsSender } from "#peer/cluster-networks.ts";
-import type { PeerConnections } from "#peer/peer-connections.ts";
 import { type CallReader, createCallReader } from "#reader/call-reader.ts";
+import { countTraffic } from "#telemetry/guest/group/count-traffic.ts";
+import type { ServerLink } from "../cluster/server-link.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
 
 export interface CallParts {
   readonly networks: PlaneWithTaps;
   readonly objects: NodeObjects;
-  readonly peers: PeerConnections;
+  readonly agent: Pick<Agent, "vms">;
+  readonly link: Pick<ServerLink, "peers" | "mesh">;
 }
 
 const STOP_TIMEOUT_MS = 5_000;
 
-/** Undefined: the node's guests are simulated, and have no traffic. */
+/** Both are absent if the node's guests are simulated, and have no traffic. */
 export function readCalls(
   environment: StartEnvironment,
-  { networks: { taps }, objects, peers }: CallParts,
+  { networks: { taps }, objects, agent, link }: CallParts,
   lifecycle: Lifecycle,
-): CallReader | undefined {
-  if (taps === undefined) return undefined;
+): { readonly callReader?: CallReader; readonly databases?: Databases } {
+  if (taps === undefined) return {};
   const { telemetry, clock, tasks } = environment;
-  const sendTo = createClaimsSender(peers);
+  const sendTo = createClaimsSender(link.peers);
   /** Nothing is read until a server has said which projects refuse that. */
   let unread: ReadonlySet<string> | undefined;
   const isRead = (project: string): boolean => unread?.has(project) === false;
-  const reader = createCallReader({
+  const databases = createDatabases({
+    findVm: (vmId) => agent.vms.find((vm) => vm.vmId === vmId),
+    isRead,
+    partyAt: (vmId, address) => reader.partyAt(vmId, address),
+    recordSpan: (vmId, span) => telemetry.guests.calls.inletOf(vmId)?.recordSpan(span),
+    clock,
+    telemetry,
+  });
+  lifecycle.started("questions to databases", () => databases[Symbol.dispose]());
+  const reader: CallReader = createCallReader({
     ...environment,
     directory: resolve(environment.runDirectory, "calls"),
     metrics: telemetry.metrics,
@@ -38,6 +52,13 @@ export function readCalls(
     isRead,
     inlets: telemetry.guests.calls,
     keeper: environment.history.calls,
+    onCalls: ({ vmId, observed }) => countTraffic(telemetry.guests.members, vmId, observed),
+    onDatabase: (notice) => tasks.run({ name: "guest_database" }, () => databases.follow(notice)),
+    onSlowCall(call) {
+      const toCaller = link.mesh.links.find(({ nodeId }) => nodeId === call.callerNodeId);
+      const clockOffsetMs = toCaller === undefined ? 0 : provenOffsetMs(toCaller);
+      tasks.run({ name: "guest_database" }, () => databases.explain({ ...call, clockOffsetMs }));
+    },
     async sendClaims(nodeId, claims) {
       const { apiAddress = "" } = objects.list(peerKind).get(nodeId) ?? {};
       if (apiAddress !== "") await sendTo(apiAddress, claims);
@@ -58,5 +79,5 @@ export function readCalls(
     return "done";
   });
   lifecycle.start("projects without calls", following);
-  return reader;
+  return { callReader: reader, databases };
 }

@@ -60,7 +60,10 @@ export interface NodeHost extends Pick<AgentOptions, "readUptimeMs"> {
   readonly readTotals: AgentOptions["readHostTotals"];
 }
 
-export type StartedAgent = Pick<LocalNode, "agent" | "backups" | "callReader" | "networks" | "peerRights">;
+export type StartedAgent = Pick<
+  LocalNode,
+  "agent" | "backups" | "callReader" | "databases" | "networks" | "peerRights"
+>;
 
 const AGENT_STOP_TIMEOUT_MS = 5_000;
 
@@ -112,8 +115,8 @@ export async function startAgent(
     (vmId) => link.server?.view().intents.get(vmId)?.value.project ?? agent.vms.find((vm) => vm.vmId === vmId)?.project,
   );
   const backups = startNodeBackups(environment, { ...parts, agent, objects }, lifecycle);
-  const callReader = readCalls(environment, { networks, objects, peers: link.peers }, lifecycle);
-  return { agent, backups, callReader, networks, peerRights: createPeerRights(link, agent) };
+  const calls = readCalls(environment, { networks, objects, agent, link }, lifecycle);
+  return { agent, backups, ...calls, networks, peerRights: createPeerRights(link, agent) };
 }
 
 /** Starts the part of backups that needs this node's disks. */

@@ -6,6 +6,7 @@
 import type { Agent } from "#agent/agent.ts";
 import type { NodeBackups } from "#agent/backups.ts";
 import type { ControlPlane } from "#agent/control-plane.ts";
+import type { Databases } from "#agent/database/databases.ts";
 import type { NodePorts, PeerRights } from "#api/ports.ts";
 import type { ServedService } from "#api/routes.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -45,7 +46,8 @@ export interface OwnServer extends Pick<NodeRepository, "endGuestLease"> {
 export interface LocalNode {
   readonly agent: Agent;
   readonly networks: NetworkPlane;
-  readonly callReader: NodePorts["callReader"];
+  readonly callReader?: NodePorts["callReader"];
+  readonly databases?: Pick<Databases, "listFilling">;
   readonly backups: NodeBackups;
   readonly peerRights: PeerRights;
   readonly doctor: Doctor;

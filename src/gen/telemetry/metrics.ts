@@ -199,6 +199,80 @@ export const certificateOrders = {
   },
 } as const;
 
+/** Connections that a database had when it was last asked. An idle one is not asked. */
+export const vmDbConnectionCount = {
+  name: "blixard.vm.db.connection.count",
+  prometheusName: "blixard_vm_db_connection_count",
+  instrument: "updowncounter",
+  unit: "{connection}",
+  valueType: "int",
+  brief: "Connections that a database had when it was last asked. An idle one is not asked.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
+    "db.system.name": { type: "string", requirement: "required" },
+    "server.port": { type: "int", requirement: "required" },
+  },
+  seriesLimit: 50000,
+} as const;
+
+/** Connections that a database allows its ordinary users. */
+export const vmDbConnectionLimit = {
+  name: "blixard.vm.db.connection.limit",
+  prometheusName: "blixard_vm_db_connection_limit",
+  instrument: "updowncounter",
+  unit: "{connection}",
+  valueType: "int",
+  brief: "Connections that a database allows its ordinary users.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
+    "db.system.name": { type: "string", requirement: "required" },
+    "server.port": { type: "int", requirement: "required" },
+  },
+  seriesLimit: 50000,
+} as const;
+
+/** Traced calls that were seen to wait for another client of a database. */
+export const vmDbWaits = {
+  name: "blixard.vm.db.waits",
+  prometheusName: "blixard_vm_db_waits_total",
+  instrument: "counter",
+  unit: "{call}",
+  valueType: "int",
+  brief: "Traced calls that were seen to wait for another client of a database.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
+    "db.system.name": { type: "string", requirement: "required" },
+    "server.port": { type: "int", requirement: "required" },
+    "blixard.db.wait.type": { type: "string", requirement: "required", values: attributes["blixard.db.wait.type"].values },
+  },
+  seriesLimit: 50000,
+} as const;
+
+/** Times that the node has run a client in a guest to ask its database. */
+export const vmDbQuestions = {
+  name: "blixard.vm.db.questions",
+  prometheusName: "blixard_vm_db_questions_total",
+  instrument: "counter",
+  unit: "{question}",
+  valueType: "int",
+  brief: "Times that the node has run a client in a guest to ask its database.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
+    "db.system.name": { type: "string", requirement: "required" },
+    "server.port": { type: "int", requirement: "required" },
+    "blixard.db.question.result": { type: "string", requirement: "required", values: attributes["blixard.db.question.result"].values },
+  },
+  seriesLimit: 50000,
+} as const;
+
 /** Requests to routes that have ended. The node that accepted a request counts it. */
 export const edgeRequests = {
   name: "blixard.edge.requests",

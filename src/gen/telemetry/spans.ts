@@ -170,6 +170,20 @@ export const cliCommand = {
   },
 } as const;
 
+/** A database has said what it did during a slow call, which is the parent of this span. */
+export const dbActivity = {
+  name: "db.activity",
+  kind: "internal",
+  brief: "A database has said what it did during a slow call, which is the parent of this span.",
+  attributes: {
+    "db.system.name": { type: "string", requirement: "required" },
+    "db.query.text": { type: "string", requirement: "conditionally_required" },
+    "blixard.db.wait.type": { type: "string", requirement: "conditionally_required", values: attributes["blixard.db.wait.type"].values },
+    "blixard.db.lock.holder": { type: "string", requirement: "recommended" },
+    "blixard.db.lock.statement": { type: "string", requirement: "recommended" },
+  },
+} as const;
+
 /** The files of an image are received, verified and stored in chunks. */
 export const imageImport = {
   name: "image.import",

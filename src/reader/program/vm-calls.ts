@@ -37,7 +37,7 @@ export class VmCalls implements CallListener<Owner> {
   readonly #tally: Tally;
   readonly #parents: ParentFinder<Request>;
   readonly #kept: KeptRequests;
-  readonly #databases = new ServedDatabases();
+  readonly #databases: ServedDatabases;
   readonly #links = new Map<string, Link>();
   /** The VM has lately opened connections from these ports. */
   readonly #ownPorts = new Uint16Array(REMEMBERED_PORTS);
@@ -50,6 +50,7 @@ export class VmCalls implements CallListener<Owner> {
     this.#gateway = gatewayOf(range);
     this.#range = readRange(range);
     this.#tally = new Tally(budgets.counts, () => countLoss("series"));
+    this.#databases = new ServedDatabases(budgets.requests);
     this.#parents = new ParentFinder(budgets.steps);
     this.#kept = new KeptRequests({
       budget: budgets.requests,
@@ -150,6 +151,7 @@ export class VmCalls implements CallListener<Owner> {
   close(timeMs: number): void {
     this.reportCounts(timeMs);
     this.#kept.close();
+    this.#databases.close();
     this.#parents.forget();
   }
 

@@ -65,8 +65,16 @@ scenario("a group whose pages make 40 queries instead of 3 goes back", { nodes: 
 });
 
 for (const [good, bad, expected] of [
-  ["worker", "worker with a typo", /^more_errors: it failed \d+ of \d+ queries, its predecessor none .*stat = \?.* 1054$/],
-  ["shop", "shop with a loop", /^slower: it took 55 ms .* its predecessor 10 ms; .* 40 queries instead of 3, .*products/],
+  [
+    "worker",
+    "worker with a typo",
+    /^more_errors: it failed \d+ of \d+ queries, its predecessor none .*stat = \?.* 1054$/,
+  ],
+  [
+    "shop",
+    "shop with a loop",
+    /^slower: it took 55 ms .* its predecessor 10 ms; .* 40 queries instead of 3, .*products/,
+  ],
 ] as const) {
   scenario(`a single VM that becomes a ${bad} goes back`, { nodes: 1 }, async (scene) => {
     const verdict = () => verdictOfVm(scene.cluster.view().findVm("app") ?? assert.fail(), scene.cluster.clock.now());

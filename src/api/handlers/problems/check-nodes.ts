@@ -28,6 +28,7 @@ function withinLimits(check: CheckNodeResponse): CheckNodeResponse {
     tasks: first(check.tasks),
     destinations: first(check.destinations),
     fillingGuests: first(check.fillingGuests),
+    fillingDatabases: first(check.fillingDatabases),
     certificates: first(check.certificates),
     networkFaults: first(check.networkFaults),
     recentRequests: first(check.recentRequests.toSorted((one, other) => +hasFailures(other) - +hasFailures(one))),

@@ -114,7 +114,9 @@ function cpuNeed({ spec, members }: ScaleInput): Need {
 }
 
 function requestNeed({ spec, members, isComplete }: ScaleInput): Need {
-  const readings = members.flatMap(({ reading }) => reading?.sources ?? []).filter(({ source }) => source !== "queries");
+  const readings = members
+    .flatMap(({ reading }) => reading?.sources ?? [])
+    .filter(({ source }) => source !== "queries");
   if (readings.length === 0) return UNKNOWN;
   const rateOf = (source: string): number =>
     readings.reduce((sum, each) => sum + (each.source === source ? each.requestsPerSecond : 0), 0);

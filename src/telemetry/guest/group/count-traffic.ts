@@ -24,7 +24,9 @@ export function countTraffic(members: MemberCounts, vmId: string, observed: read
 /** Bad rows in a batch fail some runs of a statement. A bug fails most of them. */
 function toStatement(results: readonly JudgedCalls[]): StatementCounts {
   const callsOf = (some: readonly JudgedCalls[]): number => some.reduce((sum, { calls }) => sum + calls, 0);
-  const { statement = [], data = [] } = Object.groupBy(results, ({ protocol, status = "" }) => blameOf(protocol, status));
+  const { statement = [], data = [] } = Object.groupBy(results, ({ protocol, status = "" }) =>
+    blameOf(protocol, status),
+  );
   const failed = callsOf(data) > callsOf(results) / 2 ? [...statement, ...data] : statement;
   return {
     text: shortenStatement(results[0]?.text ?? ""),

@@ -217,7 +217,11 @@ class Counter implements RequestCounter {
     const steps = this.#history.filter(({ startMs }) => nowMs - startMs <= startAgeMs && nowMs - startMs >= endAgeMs);
     const waiting = Math.max(0, ...steps.map(({ mostWaiting }) => mostWaiting));
     const sum = sumCounts(steps.map(({ counts }) => counts));
-    return { ...sum, requestsPerSecond: sum.requests / (Math.max(1, steps.length) * (HISTORY_STEP_MS / 1000)), waiting };
+    return {
+      ...sum,
+      requestsPerSecond: sum.requests / (Math.max(1, steps.length) * (HISTORY_STEP_MS / 1000)),
+      waiting,
+    };
   }
 
   #addToRate(requests: number, nowMs: number): void {

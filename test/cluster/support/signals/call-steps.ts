@@ -47,6 +47,14 @@ const conversations: readonly (readonly [Bytes, Bytes])[] = [
   [resp("PING").repeat(MANY), "+PONG\r\n".repeat(MANY)],
 ];
 
+/** The guest has no PostgreSQL. This client says that the query of the second conversation waits for a lock. */
+const PSQL = `#!/bin/sh
+client=$(netstat -tn | awk '$5 ~ /:${FIRST_PORT + 1}$/ && $6 == "ESTABLISHED" { print $4 }')
+echo "connections 2 100
+wait 1 2
+session 1 $client waiting 0 0 x
+session 2 -:0 idle 0 0 x${Buffer.from("LOCK TABLE customers").toString("hex")}"`;
+
 /** Returns a script for BusyBox. Each answer takes a few seconds, so every call is slow. */
 export function scriptOfCalls(service: string): string {
   const send = (bytes: Bytes): string => `echo ${bufferOf(bytes).toString("base64")} | base64 -d`;
@@ -57,12 +65,15 @@ export function scriptOfCalls(service: string): string {
     return `(sleep ${answerAt}; ${send(answer)}) | timeout 30 nc -l -p ${port} >/dev/null &
 (sleep ${askAt}; (${send(question)}; sleep ${answerAt - askAt + 2}) | timeout 30 nc ${service} ${port}) >/dev/null &`;
   });
-  return `${pairs.join("\n")}\nwait`;
+  const install = `mkdir -p /usr/local/sbin; cd /usr/local/sbin; ${send(PSQL)} | tee postgres >psql; chmod +x *`;
+  return `${install}\n${pairs.join("\n")}\nwait`;
 }
 
 export const PORTS_OF_CALLS = conversations.map((_, index) => `--port ${FIRST_PORT + index}`).join(" ");
 
 export const SIGNALS_OF_CALLS = [
+  ...["span db.activity", "attribute blixard.db.lock.holder", "attribute blixard.db.lock.statement"],
+  ...["connection.count", "connection.limit", "waits", "questions"].map((name) => `metric blixard.vm.db.${name}`),
   ...["span http.client", "span vm.connection", "metric blixard.network.reader.losses"],
   ...["http.client.request", "rpc.client.call", "blixard.vm.connection"].map((name) => `metric ${name}.duration`),
   ...["blixard.call.parent", "blixard.call.omitted", "db.namespace", "db.response.returned_rows"].map(

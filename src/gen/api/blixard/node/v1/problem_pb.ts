@@ -17,7 +17,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/problem.proto.
  */
 export const file_blixard_node_v1_problem: GenFile = /*@__PURE__*/
-  fileDesc("Ch1ibGl4YXJkL25vZGUvdjEvcHJvYmxlbS5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIhIKEENoZWNrTm9kZVJlcXVlc3QiiAMKEUNoZWNrTm9kZVJlc3BvbnNlEiYKBXRhc2tzGAEgAygLMhcuYmxpeGFyZC52MS5GYWlsaW5nVGFzaxI5CgxkZXN0aW5hdGlvbnMYAiADKAsyIy5ibGl4YXJkLm5vZGUudjEuRmFpbGluZ0Rlc3RpbmF0aW9uEjUKDmZpbGxpbmdfZ3Vlc3RzGAMgAygLMh0uYmxpeGFyZC5ub2RlLnYxLkZpbGxpbmdHdWVzdBIxCgxmaWxsaW5nX2Rpc2sYBCABKAsyGy5ibGl4YXJkLnYxLkZpbGVTeXN0ZW1Vc2FnZRI1CgxjZXJ0aWZpY2F0ZXMYBSADKAsyHy5ibGl4YXJkLm5vZGUudjEuT3duQ2VydGlmaWNhdGUSNQoObmV0d29ya19mYXVsdHMYBiADKAsyHS5ibGl4YXJkLm5vZGUudjEuTmV0d29ya0ZhdWx0EjgKD3JlY2VudF9yZXF1ZXN0cxgHIAMoCzIfLmJsaXhhcmQubm9kZS52MS5SZWNlbnRSZXF1ZXN0cyJ3Cg5SZWNlbnRSZXF1ZXN0cxISCgpzZXJ2aWNlX2lkGAEgASgJEhAKCHJlcXVlc3RzGAIgAygNEhAKCGZhaWx1cmVzGAMgAygNEhcKD2ZhaWxlZF90cmFjZV9pZBgEIAEoCRIUCgxmYWlsZWRfdm1faWQYBSABKAkiWQoSRmFpbGluZ0Rlc3RpbmF0aW9uEg8KB3Byb2plY3QYASABKAkSEwoLZGVzdGluYXRpb24YAiABKAkSDgoGc2lnbmFsGAMgASgJEg0KBWVycm9yGAQgASgJIlAKDEZpbGxpbmdHdWVzdBINCgV2bV9pZBgBIAEoCRIxCgxmaWxlX3N5c3RlbXMYAiADKAsyGy5ibGl4YXJkLnYxLkZpbGVTeXN0ZW1Vc2FnZSJPCg5Pd25DZXJ0aWZpY2F0ZRIMCgRyb2xlGAEgASgJEi8KC2V4cGlyeV90aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJKCgxOZXR3b3JrRmF1bHQSEgoKbmV0d29ya19pZBgBIAEoCRIPCgdtZXNzYWdlGAIgASgJEhUKDW90aGVyX25vZGVfaWQYAyABKAkycgoSTm9kZVByb2JsZW1TZXJ2aWNlElwKCUNoZWNrTm9kZRIhLmJsaXhhcmQubm9kZS52MS5DaGVja05vZGVSZXF1ZXN0GiIuYmxpeGFyZC5ub2RlLnYxLkNoZWNrTm9kZVJlc3BvbnNlIgj6yhgECAYYAWIGcHJvdG8z", [file_blixard_v1_method_rules, file_blixard_v1_node, file_blixard_v1_usage, file_google_protobuf_timestamp]);
+  fileDesc("Ch1ibGl4YXJkL25vZGUvdjEvcHJvYmxlbS5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIhIKEENoZWNrTm9kZVJlcXVlc3QixgMKEUNoZWNrTm9kZVJlc3BvbnNlEiYKBXRhc2tzGAEgAygLMhcuYmxpeGFyZC52MS5GYWlsaW5nVGFzaxI5CgxkZXN0aW5hdGlvbnMYAiADKAsyIy5ibGl4YXJkLm5vZGUudjEuRmFpbGluZ0Rlc3RpbmF0aW9uEjUKDmZpbGxpbmdfZ3Vlc3RzGAMgAygLMh0uYmxpeGFyZC5ub2RlLnYxLkZpbGxpbmdHdWVzdBIxCgxmaWxsaW5nX2Rpc2sYBCABKAsyGy5ibGl4YXJkLnYxLkZpbGVTeXN0ZW1Vc2FnZRI1CgxjZXJ0aWZpY2F0ZXMYBSADKAsyHy5ibGl4YXJkLm5vZGUudjEuT3duQ2VydGlmaWNhdGUSNQoObmV0d29ya19mYXVsdHMYBiADKAsyHS5ibGl4YXJkLm5vZGUudjEuTmV0d29ya0ZhdWx0EjgKD3JlY2VudF9yZXF1ZXN0cxgHIAMoCzIfLmJsaXhhcmQubm9kZS52MS5SZWNlbnRSZXF1ZXN0cxI8ChFmaWxsaW5nX2RhdGFiYXNlcxjmASADKAsyIC5ibGl4YXJkLm5vZGUudjEuRmlsbGluZ0RhdGFiYXNlIp4BCg9GaWxsaW5nRGF0YWJhc2USDQoFdm1faWQYASABKAkSDgoGc3lzdGVtGAIgASgJEgwKBHVzZWQYAyABKA0SDQoFbGltaXQYBCABKA0SDgoGY2xpZW50GAUgASgJEhQKDGNsaWVudF9zaGFyZRgGIAEoARISCgppZGxlX3NoYXJlGAcgASgBEhUKDXdhaXRpbmdfc2hhcmUYCCABKAEidwoOUmVjZW50UmVxdWVzdHMSEgoKc2VydmljZV9pZBgBIAEoCRIQCghyZXF1ZXN0cxgCIAMoDRIQCghmYWlsdXJlcxgDIAMoDRIXCg9mYWlsZWRfdHJhY2VfaWQYBCABKAkSFAoMZmFpbGVkX3ZtX2lkGAUgASgJIlkKEkZhaWxpbmdEZXN0aW5hdGlvbhIPCgdwcm9qZWN0GAEgASgJEhMKC2Rlc3RpbmF0aW9uGAIgASgJEg4KBnNpZ25hbBgDIAEoCRINCgVlcnJvchgEIAEoCSJQCgxGaWxsaW5nR3Vlc3QSDQoFdm1faWQYASABKAkSMQoMZmlsZV9zeXN0ZW1zGAIgAygLMhsuYmxpeGFyZC52MS5GaWxlU3lzdGVtVXNhZ2UiTwoOT3duQ2VydGlmaWNhdGUSDAoEcm9sZRgBIAEoCRIvCgtleHBpcnlfdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiSgoMTmV0d29ya0ZhdWx0EhIKCm5ldHdvcmtfaWQYASABKAkSDwoHbWVzc2FnZRgCIAEoCRIVCg1vdGhlcl9ub2RlX2lkGAMgASgJMnIKEk5vZGVQcm9ibGVtU2VydmljZRJcCglDaGVja05vZGUSIS5ibGl4YXJkLm5vZGUudjEuQ2hlY2tOb2RlUmVxdWVzdBoiLmJsaXhhcmQubm9kZS52MS5DaGVja05vZGVSZXNwb25zZSII+soYBAgGGAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_blixard_v1_node, file_blixard_v1_usage, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.node.v1.CheckNodeRequest
@@ -74,6 +74,11 @@ export type CheckNodeResponse = Message<"blixard.node.v1.CheckNodeResponse"> & {
    * @generated from field: repeated blixard.node.v1.RecentRequests recent_requests = 7;
    */
   recentRequests: RecentRequests[];
+
+  /**
+   * @generated from field: repeated blixard.node.v1.FillingDatabase filling_databases = 230;
+   */
+  fillingDatabases: FillingDatabase[];
 };
 
 /**
@@ -82,6 +87,68 @@ export type CheckNodeResponse = Message<"blixard.node.v1.CheckNodeResponse"> & {
  */
 export const CheckNodeResponseSchema: GenMessage<CheckNodeResponse> = /*@__PURE__*/
   messageDesc(file_blixard_node_v1_problem, 1);
+
+/**
+ * Nearly all connections of a guest's database are in use.
+ *
+ * @generated from message blixard.node.v1.FillingDatabase
+ */
+export type FillingDatabase = Message<"blixard.node.v1.FillingDatabase"> & {
+  /**
+   * @generated from field: string vm_id = 1;
+   */
+  vmId: string;
+
+  /**
+   * As in the attribute db.system.name.
+   *
+   * @generated from field: string system = 2;
+   */
+  system: string;
+
+  /**
+   * Both are 0 if the database has been too full to say them.
+   *
+   * @generated from field: uint32 used = 3;
+   */
+  used: number;
+
+  /**
+   * @generated from field: uint32 limit = 4;
+   */
+  limit: number;
+
+  /**
+   * It has the most connections, and is named as in the attribute blixard.db.lock.holder. Empty: that is unknown.
+   *
+   * @generated from field: string client = 5;
+   */
+  client: string;
+
+  /**
+   * It has this share of all connections. Of its own, these shares are idle, and wait for a lock.
+   *
+   * @generated from field: double client_share = 6;
+   */
+  clientShare: number;
+
+  /**
+   * @generated from field: double idle_share = 7;
+   */
+  idleShare: number;
+
+  /**
+   * @generated from field: double waiting_share = 8;
+   */
+  waitingShare: number;
+};
+
+/**
+ * Describes the message blixard.node.v1.FillingDatabase.
+ * Use `create(FillingDatabaseSchema)` to create a new message.
+ */
+export const FillingDatabaseSchema: GenMessage<FillingDatabase> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_problem, 2);
 
 /**
  * The node's proxy has passed these to the VMs that a service still has, in the last five minutes.
@@ -124,7 +191,7 @@ export type RecentRequests = Message<"blixard.node.v1.RecentRequests"> & {
  * Use `create(RecentRequestsSchema)` to create a new message.
  */
 export const RecentRequestsSchema: GenMessage<RecentRequests> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_problem, 2);
+  messageDesc(file_blixard_node_v1_problem, 3);
 
 /**
  * @generated from message blixard.node.v1.FailingDestination
@@ -162,7 +229,7 @@ export type FailingDestination = Message<"blixard.node.v1.FailingDestination"> &
  * Use `create(FailingDestinationSchema)` to create a new message.
  */
 export const FailingDestinationSchema: GenMessage<FailingDestination> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_problem, 3);
+  messageDesc(file_blixard_node_v1_problem, 4);
 
 /**
  * @generated from message blixard.node.v1.FillingGuest
@@ -186,7 +253,7 @@ export type FillingGuest = Message<"blixard.node.v1.FillingGuest"> & {
  * Use `create(FillingGuestSchema)` to create a new message.
  */
 export const FillingGuestSchema: GenMessage<FillingGuest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_problem, 4);
+  messageDesc(file_blixard_node_v1_problem, 5);
 
 /**
  * @generated from message blixard.node.v1.OwnCertificate
@@ -210,7 +277,7 @@ export type OwnCertificate = Message<"blixard.node.v1.OwnCertificate"> & {
  * Use `create(OwnCertificateSchema)` to create a new message.
  */
 export const OwnCertificateSchema: GenMessage<OwnCertificate> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_problem, 5);
+  messageDesc(file_blixard_node_v1_problem, 6);
 
 /**
  * @generated from message blixard.node.v1.NetworkFault
@@ -239,7 +306,7 @@ export type NetworkFault = Message<"blixard.node.v1.NetworkFault"> & {
  * Use `create(NetworkFaultSchema)` to create a new message.
  */
 export const NetworkFaultSchema: GenMessage<NetworkFault> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_problem, 6);
+  messageDesc(file_blixard_node_v1_problem, 7);
 
 /**
  * The leader asks each node regularly for what the store does not know.
