@@ -1,5 +1,6 @@
 /** Generates `deploy/grafana/dashboards/*.json`. */
 import type { GeneratedFiles } from "../generate/output.ts";
+import { callsDashboard } from "./calls.ts";
 import { consensusDashboard } from "./consensus.ts";
 import { buildDashboard } from "./dashboard.ts";
 import { edgeDashboard } from "./edge.ts";
@@ -23,6 +24,7 @@ export function generateDashboards(): GeneratedFiles {
     peersDashboard(),
     networksDashboard(),
     edgeDashboard(),
+    callsDashboard(),
     telemetryDashboard(),
   ];
   return new Map(

@@ -11,6 +11,7 @@ export const uids = {
   peers: "blixard-peers",
   networks: "blixard-networks",
   edge: "blixard-edge",
+  calls: "blixard-calls",
   telemetry: "blixard-telemetry",
 } as const;
 

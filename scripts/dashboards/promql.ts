@@ -129,6 +129,32 @@ export function named(expression: string): string {
   return `${expression} * on (job, instance) group_left (${labelName("blixard.node.id")}) ${names}`;
 }
 
+/**
+ * Reads a histogram that comes with the resource of a guest. Its `job` and `instance` are not those of a node, so
+ * `target_info` selects the nodes and projects.
+ * @param period gives totals instead of rates
+ */
+export function inGuests({ prometheusName: name }: Metric, matchers: object = {}, period?: "$__range") {
+  const own = Object.entries(matchers).map(([label, match]: [string, unknown]) => matcher(label, match));
+  const chosen = { "blixard.vm.id": { not: "" }, "blixard.project.name": "$project", "blixard.node.id": "$node" };
+  const targets = `target_info{${Object.entries(chosen)
+    .map(([label, match]) => matcher(label, match))
+    .join(", ")}}`;
+  const range = `[${period ?? WINDOW}]`;
+  const read = (suffix: string): string =>
+    `${period ? "increase" : "rate"}(${name}${suffix}${own.length === 0 ? "" : `{${own.join(", ")}}`}${range})`;
+  // A guest that has ended during the period has no `target_info` now.
+  const filtered = (series: string): string => `${series} and on (job, instance) last_over_time(${targets}${range})`;
+  const total = (part: "count" | "sum") => (by: readonly Label[]) =>
+    sum(by, filtered(`(${read(`_${part}`)} or histogram_${part}(${read("")}))`));
+  return {
+    count: total("count"),
+    seconds: total("sum"),
+    quantile: (q: number, by: readonly Label[]): string =>
+      `histogram_quantile(${q}, ${sum(["le", ...by], filtered(read("_bucket")))}) or histogram_quantile(${q}, ${sum(by, filtered(read("")))})`,
+  };
+}
+
 function withProject(metric: Metric, matchers: object): object {
   return "blixard.project.name" in metric.attributes ? { "blixard.project.name": "$project", ...matchers } : matchers;
 }

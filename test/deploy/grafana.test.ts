@@ -156,7 +156,8 @@ describe("the dashboards", () => {
           for (const target of targetsOf(panel))
             assert.ok((target as { legendFormat?: string }).legendFormat !== undefined, panel.name);
         for (const { name, expr, panel } of queries)
-          if (panel !== undefined) assert.doesNotMatch(expr, /(?:rate|increase)\([^[]*\[(?!\$__rate_interval)/, name);
+          if (panel !== undefined)
+            assert.doesNotMatch(expr, /(?:rate|increase)\([^[]*\[(?!\$__(?:rate_interval|range))/, name);
       });
     });
   }
@@ -240,9 +241,9 @@ describe("with a real node and a real guest", { skip: skipWithoutRoot() }, () =>
     "blixard-telemetry: Measurements and ends of series",
     "blixard-telemetry: Refused or aborted",
   ];
-  /** This node has no backups, and its network has neither rules nor other nodes. */
+  /** This node has no backups, its network has neither rules nor other nodes, and nobody scrapes the metrics of guests. */
   const isEmptyHere = (name: string): boolean =>
-    emptyHere.includes(name) || name.startsWith("blixard-networks: ") || name.startsWith("blixard-fleet: Backups, ");
+    emptyHere.includes(name) || /^blixard-(?:networks: |calls: |fleet: Backups, )/.test(name);
 
   /** Long enough that two servers with all rules do not keep a processor busy. */
   const intervalSeconds = 5;
@@ -279,6 +280,7 @@ otlp_endpoint = "${receiver.grpcEndpoint}"
     values = {
       __rate_interval: "1m",
       __interval: "15s",
+      __range: "1h",
       job: "blixard",
       node: "node-1",
       instance: new URL(target).host,
