@@ -1,6 +1,6 @@
 /**
- * `npm run demo`: three nodes form a cluster and run a small service. A bad version of it goes back by itself. Then a node
- * dies, the service keeps answering, and its VM starts on another node. The demo runs the same commands as a user
+ * `npm run demo`: three nodes form a cluster and run a small service. A trace explains a slow page, and a bad version
+ * goes back by itself. Then a node dies, the service keeps answering, and its VM starts on another node. The demo runs the same commands as a user
  * (`bin/blixard`), with configurations in a temporary directory. It ends everything that it started: on Ctrl-C, or after
  * the tour with `--once`. With `--shell`, the cluster stays empty, and the user gets a shell on its first node.
  */
@@ -22,6 +22,8 @@ const SLOW_STEP_MS = 30_000;
 const TOLERATED_RESTARTS = 2;
 /** The lines of `vm get` that say why a VM is in its state, with the lines that continue them. */
 const REASON_LINES = /^(?:State|Why|Error|Warning|Node|Checks|Exit details) .*\n(?: .*\n)*/gm;
+/** The waterfall has this note below the request that db has answered. */
+const SLOW_CODE = /\bdb +GET .*\n.* in its own code/;
 const POLL_MS = 300;
 /** The database, and two members of the group. */
 const VM_COUNT = 3;
@@ -128,7 +130,10 @@ async function tour(first: DemoNode, machines: DemoMachines): Promise<void> {
   await createVms(first, freeAddress);
   await show(first, "vm", "list");
   const serviceUrl = freeAddress && (await openService(first, `${await machines.urlOf(freeAddress, 80)}/?db`));
-  if (serviceUrl !== undefined) await releaseBadVersion(first, serviceUrl);
+  if (serviceUrl !== undefined) {
+    await explainSlowPage(first, serviceUrl.replace("?db", "?slow=db"));
+    await releaseBadVersion(first, serviceUrl);
+  }
   await loseQuorum(first, serviceUrl);
 
   const { witness, lost, hasAddress } = await pickNodeToLose(first, freeAddress);
@@ -217,6 +222,21 @@ async function openService(node: DemoNode, url: string): Promise<string> {
   const web = (await listVms(node)).find(({ name }) => name.startsWith("web"));
   await show(node, "explain", "connection", web?.name ?? "", "db:80");
   return url;
+}
+
+/** The demo image has no database that could hold a lock, so this page is slow in the code of the VM that it calls. */
+async function explainSlowPage(node: DemoNode, url: string): Promise<void> {
+  console.log("");
+  await step(`curl '${url}'   (a slow page without any tracing)`, () => visit(url));
+  const traceId = await step("waiting until the nodes have put its trace together, from the traffic alone", () =>
+    until(async () => {
+      const list = await node.blixard("trace", "list", "--route", "shop", "--slower-than", "2s", "--limit", "1");
+      const [found] = /\b[0-9a-f]{32}\b/.exec(list) ?? [];
+      const isComplete = found !== undefined && SLOW_CODE.test(await node.blixard("trace", "get", found));
+      return isComplete ? found : undefined;
+    }),
+  );
+  await show(node, "trace", "get", traceId);
 }
 
 async function releaseBadVersion(node: DemoNode, url: string): Promise<void> {

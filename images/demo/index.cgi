@@ -3,7 +3,17 @@ start=$EPOCHREALTIME
 read -r up _ </proc/uptime
 read -r name </proc/sys/kernel/hostname
 
-# Each request is a span: in its caller's trace, or else the first one in the trace of the boot, or else in its own.
+# `/?slow=db` asks the VM db for `/?slow=`, which takes two seconds. Like most programs, these pages have no tracing.
+case $QUERY_STRING in
+slow=*[!a-z0-9-]*) ;;
+slow=*)
+	if [ "$QUERY_STRING" = slow= ]; then sleep 2; else wget -q -O /dev/null "http://${QUERY_STRING#slow=}/?slow="; fi
+	printf 'Content-Type: text/html; charset=utf-8\r\n\r\n<!doctype html><h1>%s</h1>\n' "$name"
+	exit 0
+	;;
+esac
+
+# Each other request is a span: in its caller's trace, or else the first one in the trace of the boot, or else in its own.
 read -r trace </proc/sys/kernel/random/uuid
 read -r span </proc/sys/kernel/random/uuid
 read -r boot </proc/sys/kernel/random/boot_id

@@ -76,6 +76,7 @@ test("the demo rejects a bad version, loses its quorum and a node, keeps its ser
   }
   if (process.getuid?.() === 0) {
     assert.match(before, /^(web-v1-\w+ answers, and has asked db\n){2}[^]*^web-v1-\w+ can reach db:80$/m);
+    assert.match(before, /^── blixard trace get \w+\n[^]*\bdb +GET .*\n.* spent [\d.]+s in its own code/m);
     assert.match(before, /^Why +version 2 failed \d+ of \d+ requests[^]*the price is missing/m);
     const [, failed, total] = /(\d+) of (\d+) requests failed/.exec(after) ?? [];
     // A request that the node had accepted is lost, and others may give up on a busy machine.
