@@ -7,6 +7,7 @@ export const BENCHMARKS: Readonly<Record<string, () => Promise<BenchmarkRow[]>>>
   "api-throughput": async () => (await import("./api-throughput.ts")).benchApiThroughput(),
   "collector-outage": async () => (await import("./collector-outage.ts")).benchCollectorOutage(),
   "record-cell": async () => (await import("./record-cell.ts")).benchRecordCell(),
+  "decode-calls": async () => (await import("./decode-calls.ts")).benchDecodeCalls(),
   "forward-spans": async () => (await import("./forward-spans.ts")).benchForwardSpans(),
   history: async () => (await import("./history.ts")).benchHistory(),
   "scrape-series": async () => (await import("./scrape-series.ts")).benchScrapeSeries(),

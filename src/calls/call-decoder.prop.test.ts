@@ -85,7 +85,7 @@ for (const sample of samplesWith()) {
           assert.equal(tap.ended.at(-1)?.startMs, 2_000);
           tap.close();
         }),
-        { numRuns: 60 },
+        { numRuns: 60, examples: [[43, [1_803_472_119, 556_115_876], false]] },
       );
     });
 

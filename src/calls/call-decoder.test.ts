@@ -39,6 +39,12 @@ describe("times", () => {
     assert.deepEqual(tap.times, ["GET /orders/{id} → 200 50 ms"]);
   });
 
+  test("calls have their durations after the clock was set back", () => {
+    const [tap, line] = opened();
+    tap.play(line, 60_000, GET, 5, OK, -50_000, GET, 7, OK);
+    assert.deepEqual(tap.times, ["GET /a → 200 5 ms", "GET /a → 200 7 ms"]);
+  });
+
   test("a lock that delays a preparation counts for the statement, once", () => {
     const [tap, line] = joined();
     tap.play(line, ["client", join(pg.parse("a", "SELECT a FROM t"), pg.sync)], 5_000, [
@@ -53,7 +59,7 @@ describe("times", () => {
       ["server", join(pg.parsed, pg.ready)],
       9_000,
     );
-    assert.deepEqual(tap.times, ["SELECT a FROM t 5003 ms", "SELECT b FROM t 70 ms"]);
+    assert.deepEqual(tap.times, ["SELECT a FROM t 5003 ms", "(prepare) SELECT b FROM t 70 ms"]);
   });
 
   test("the end of a connection completes an answer without a length, and aborts other calls", () => {
@@ -85,6 +91,15 @@ describe("times", () => {
     tap.add(full.frame("server", "", FIN), probe.frame("client", "", FIN), probe.frame("server", "", FIN));
     tap.play(busy, ["server", mysql.packets(0, mysql.error(1040, "Too many connections"))]);
     assert.deepEqual(tap.lines, ["(connect) → failed 53300", "(connect) → failed 1040"]);
+  });
+
+  test("a statement with a syntax error keeps only its summary", () => {
+    const [tap, line] = joined();
+    tap.play(line, query("UPDATE users SET hint = my first pet"), 3, [
+      "server",
+      join(pg.error("42601", "at first"), pg.ready),
+    ]);
+    assert.deepEqual(tap.times, ["UPDATE users … → failed 42601 3 ms"]);
   });
 
   test("an attempt to connect is a call only if it is slow, refused or never answered", () => {
@@ -326,6 +341,38 @@ describe("waits", () => {
     tap.play(line, 9_000, ask(300), 9_000, ask(300), 60_000, answer(2), 1, ask(2));
     tap.add(line.frame("client", "", FIN), line.frame("server", "", FIN));
     assert.deepEqual(tap.times, []);
+  });
+
+  test("the consumer of a queue does not wait between an acknowledgement and the next message", () => {
+    const [tap, line] = opened();
+    const [acknowledgement, message] = [
+      ["client", "\x01".repeat(21)],
+      ["server", "\x02".repeat(400)],
+    ] as const;
+    tap.play(
+      line,
+      acknowledgement,
+      2,
+      message,
+      9_000,
+      message,
+      50,
+      acknowledgement,
+      9_000,
+      message,
+      50,
+      acknowledgement,
+      600,
+      message,
+    );
+    assert.deepEqual(tap.times, ["wait 2 ms"]);
+  });
+
+  test("a repeated request of HTTP/2 is a wait, although it is as small as a heartbeat", () => {
+    const [tap, line] = opened();
+    tap.play(line, ["client", tls.hello("api.example", "\x02h2")], answer(3_000), ask(200), 5, answer(5_000));
+    tap.play(line, 1, ask(13), 9_000, answer(300), 9_000, ask(13), 1_500, answer(300));
+    assert.deepEqual(tap.times, ["handshake 0 ms", "wait 5 ms", "wait 1500 ms"]);
   });
 
   test("a client that gives up has waited until then", () => {

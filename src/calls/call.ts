@@ -98,7 +98,7 @@ export interface CallListener<Owner> {
   /** Each call begins once, and is then either ended or dropped. A wait can be announced long after its `startMs`. */
   began(call: Call<Owner>): void;
   ended(call: Call<Owner>): void;
-  /** The call must not be counted: its end was lost, or it turned out to be idle time or a mere preparation. */
+  /** The call must not be counted: its end was lost, it was idle time or a mere preparation, or another call replaces it. */
   dropped(call: Call<Owner>): void;
   /** Reports that the decoder has lost its place once. Nobody knows how many calls that has cost. */
   lost(owner: Owner | undefined, reason: LossReason): void;

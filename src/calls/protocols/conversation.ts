@@ -5,6 +5,7 @@
 import type { TraceContext } from "#base/trace-context.ts";
 import type { Call, CallListener, CallShape, Connection, LossReason, Outcome } from "../call.ts";
 import type { MemoryBudget } from "../memory-budget.ts";
+import { LONGEST_SHAPE } from "../shapes/fold-sql.ts";
 import type { ShapeCache } from "../shapes/shape-cache.ts";
 
 export type Side = "client" | "server";
@@ -36,6 +37,8 @@ export interface SideReader {
 export interface Parser {
   readonly client: SideReader;
   readonly server: SideReader;
+  /** Answers name their requests, so their order does not matter. */
+  readonly isMultiplexed?: boolean;
   expire?(nowMs: number): void;
   /** The side has sent all that it will. The conversation aborts what is still open after the server's end. */
   finish?(side: Side): void;
@@ -44,7 +47,9 @@ export interface Parser {
 
 export const MOST_OPEN_CALLS = 16_384;
 const MOST_STEPS_BETWEEN_CALLS = 4;
-/** These are the turn of a guess, and the one after it. */
+/** These are the codes of PostgreSQL and of MySQL. */
+const SYNTAX_ERRORS: ReadonlySet<string> = new Set(["42601", "1064"]);
+/** These are the turn in which the place is found again, and the one after it. */
 const DOUBTED_TURNS = 2;
 /** The call, and what a parser keeps beside it. */
 const CALL_BYTES = 320;
@@ -52,6 +57,8 @@ const CALL_BYTES = 320;
 const SLOW_PREPARATION_MS = 10;
 /** After this silence, nothing more is expected for a call whose end is uncertain. */
 const SETTLED_AFTER_MS = 1_000;
+/** No segment is held for this long, so a packet that is older shows that the clock was set back. */
+const CLOCK_STEP_MS = 3_000;
 
 export class Conversation {
   readonly context: DecoderContext;
@@ -63,6 +70,9 @@ export class Conversation {
   #wasAnswerMissed = false;
   #doubtedTurns = 0;
   #parser: Parser | undefined;
+  /** These are the parser's, which are slow to get from that many classes. */
+  #client: SideReader | undefined;
+  #server: SideReader | undefined;
   #open: OpenCall[] = [];
   #serverMs = -Infinity;
   /** Its answer had a gap, so it ends with the server's last packet before the next request. */
@@ -84,6 +94,8 @@ export class Conversation {
   switchTo(parser: Parser | undefined): void {
     const earlier = this.#parser;
     this.#parser = parser;
+    this.#client = parser?.client;
+    this.#server = parser?.server;
     earlier?.client.release();
     earlier?.server.release();
     earlier?.release?.();
@@ -92,8 +104,7 @@ export class Conversation {
 
   read(side: Side, bytes: Buffer, start: number, end: number, timeMs: number): void {
     this.#advance(side, timeMs);
-    for (let at = start; at < end && this.#parser !== undefined;)
-      at = (side === "client" ? this.#parser.client : this.#parser.server).read(bytes, at, end);
+    for (let at = start; at < end;) at = (side === "client" ? this.#client : this.#server)?.read(bytes, at, end) ?? end;
     this.beginsTurn = side === "server";
     this.#wasAnswerMissed = false;
   }
@@ -101,6 +112,7 @@ export class Conversation {
   /** @param timeMs is known if the bytes were cut from a packet, and unknown if whole packets are missing */
   miss(side: Side, length: number, timeMs: number | undefined): void {
     if (timeMs !== undefined) this.#advance(side, timeMs);
+    if (!this.canMiss(side, length) && this.#parser?.isMultiplexed !== true) this.#doubtedTurns = DOUBTED_TURNS;
     this.#parser?.[side].miss(length, timeMs !== undefined);
     // If packets of both sides are missing, the server's were probably the last.
     this.beginsTurn = side === "server" || this.#wasAnswerMissed;
@@ -113,7 +125,7 @@ export class Conversation {
 
   #advance(side: Side, timeMs: number): void {
     // A segment that had to wait for an earlier one was useless to its receiver until then.
-    if (timeMs > this.nowMs) this.nowMs = timeMs;
+    if (timeMs > this.nowMs || timeMs < this.nowMs - CLOCK_STEP_MS) this.nowMs = timeMs;
     if (side === "server") this.#serverMs = this.nowMs;
   }
 
@@ -146,14 +158,17 @@ export class Conversation {
     this.#settle();
     if (this.#doubtedTurns > 0 && this.beginsTurn) this.#checkPairing();
     this.beginsTurn = false;
-    if (this.#open.length >= MOST_OPEN_CALLS || !this.context.budget.take(bytesOf(call))) {
-      // Answers that never come must not hold the memory for good.
-      this.#parser?.server.lose?.("memory");
-      return undefined;
-    }
+    if (this.#admit(call)) return call;
+    // Answers that never come must not hold the memory for good.
+    this.#server?.lose?.("memory");
+    return undefined;
+  }
+
+  #admit(call: OpenCall): boolean {
+    if (this.#open.length >= MOST_OPEN_CALLS || !this.context.budget.take(bytesOf(call))) return false;
     this.#open.push(call);
     this.context.listener.began(call);
-    return call;
+    return true;
   }
 
   /** Returns whether a parser that pairs by order may go on with the client's current packet. */
@@ -164,14 +179,14 @@ export class Conversation {
   }
 
   /**
-   * If a wrong guess has added a request, each later call would get the answer to the next one, for good. The client has
+   * If a gap has left a request without its answer, each later call would get the answer to the next one, for good. The client has
    * its answers when it speaks again, so what is open then is dropped. In a true pipeline, that costs a few calls.
    */
   #checkPairing(): void {
     this.#doubtedTurns--;
     if (this.#open.length === 0) return;
     this.dropAll();
-    this.#parser?.server.lose?.("gap");
+    this.#server?.lose?.("gap");
   }
 
   /** A call that is no longer open stays as it is. */
@@ -184,8 +199,12 @@ export class Conversation {
   }
 
   /** Ends a call of a database, which has a status only if it has failed. */
-  endByStatus(call: OpenCall, endMs = this.nowMs): void {
-    this.end(call, call.status === undefined ? "answered" : "failed", undefined, endMs);
+  endByStatus(call: OpenCall): void {
+    const { shape, status } = call;
+    if (status === undefined) return this.end(call, "answered");
+    // What the database cannot parse often has a value without its quotes, which looks like names to the masking.
+    const isUnparsed = SYNTAX_ERRORS.has(status) && shape.operation !== "_OTHER";
+    this.end(isUnparsed ? this.#replace(call, { ...shape, text: `${shape.summary} …` }) : call, "failed");
   }
 
   /** A database takes its locks while it prepares a statement, so a slow preparation is part of the call. */
@@ -237,10 +256,31 @@ export class Conversation {
     const trailing = this.#trailing;
     const prepared = this.#prepared;
     this.#trailing = this.#prepared = undefined;
-    if (prepared !== undefined) this.end(prepared, "answered", undefined, this.#preparedMs);
+    if (prepared !== undefined) this.#reportPreparation(prepared);
     if (trailing === undefined) return;
     if (this.#serverMs < trailing.startMs) this.drop(trailing);
     else this.end(trailing, outcomeSoFar(trailing), undefined, this.#serverMs);
+  }
+
+  /** No execution has followed. The time still counts, but not as an execution of the statement. */
+  #reportPreparation(prepared: OpenCall): void {
+    const { shape } = prepared;
+    const text = `(prepare) ${shape.text}`.slice(0, LONGEST_SHAPE).toWellFormed();
+    const call = this.#replace(prepared, { ...shape, operation: "PREPARE", text, summary: `PREPARE ${shape.summary}` });
+    this.end(call, "answered", undefined, this.#preparedMs);
+  }
+
+  /** The shape of a call never changes, so another call takes its place. */
+  #replace(call: OpenCall, shape: CallShape): OpenCall {
+    if (!this.#open.includes(call)) return call;
+    this.drop(call);
+    const other = {
+      ...call,
+      shape: this.context.shapes.add(`${shape.protocol} ${shape.text}`, shape),
+      note: undefined,
+    };
+    if (!this.#admit(other)) this.reportLoss("memory");
+    return other;
   }
 
   expire(nowMs: number): void {

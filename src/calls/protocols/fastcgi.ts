@@ -2,7 +2,7 @@
 import { int32be, latin1, uint16be, uint8 } from "../bytes.ts";
 import { LONGEST_TARGET_BYTES } from "../shapes/mask-path.ts";
 import { type Conversation, type OpenCall, outcomeOfHttp, type Parser } from "./conversation.ts";
-import { MessageReader } from "./message-reader.ts";
+import { type MessageReader, Messages } from "./message-reader.ts";
 import { beginRequest, emptyRequest, isCheckAgent, isEventStream, statusText, type WebRequest } from "./web-request.ts";
 
 const HEADER_BYTES = 8;
@@ -26,17 +26,17 @@ function lengthOfRecord(bytes: Buffer, start: number): number {
 
 /** The protocol allows several requests at once, but neither nginx nor Apache nor PHP does. */
 export class Fastcgi implements Parser {
-  readonly client: Requests;
-  readonly server: Responses;
+  readonly client: MessageReader;
+  readonly server: MessageReader;
   call: OpenCall | undefined;
 
   constructor(conversation: Conversation, isJoined: boolean) {
-    this.client = new Requests(conversation, isJoined, this);
-    this.server = new Responses(conversation, isJoined, this);
+    this.client = new Requests(conversation, isJoined, this).reader;
+    this.server = new Responses(conversation, isJoined, this).reader;
   }
 }
 
-class Requests extends MessageReader {
+class Requests extends Messages {
   readonly #session: Fastcgi;
   #request: WebRequest | undefined;
   #startMs = 0;
@@ -48,14 +48,14 @@ class Requests extends MessageReader {
     this.#session = session;
   }
 
-  protected parse(bytes: Buffer, start: number, end: number): number {
+  parse(bytes: Buffer, start: number, end: number): number {
     if (end - start < HEADER_BYTES) return this.need(HEADER_BYTES);
     if (!isRecord(bytes, start, end)) return this.lose("malformed");
     const contentEnd = start + HEADER_BYTES + uint16be(bytes, start + 4);
     if (bytes[start + 1] === records.begin)
-      [this.#request, this.#startMs, this.#isPairCut] = [emptyRequest(), this.messageMs, false];
+      [this.#request, this.#startMs, this.#isPairCut] = [emptyRequest(), this.reader.messageMs, false];
     if (bytes[start + 1] !== records.parameters || this.#request === undefined) return lengthOfRecord(bytes, start);
-    if (end < contentEnd && !this.isCut) return this.need(contentEnd - start);
+    if (end < contentEnd && !this.reader.isCut) return this.need(contentEnd - start);
     if (contentEnd > start + HEADER_BYTES) {
       if (!this.#isPairCut)
         this.#isPairCut = !readParameters(this.#request, bytes, start + HEADER_BYTES, Math.min(end, contentEnd));
@@ -67,13 +67,13 @@ class Requests extends MessageReader {
     return this.#session.call === undefined ? this.lose("memory") : lengthOfRecord(bytes, start);
   }
 
-  protected passed(): void {}
+  passed(): void {}
 
-  protected resumes(bytes: Buffer, start: number, end: number): boolean {
+  resumes(bytes: Buffer, start: number, end: number): boolean {
     return this.conversation.resumesRequests(isFastcgiRequest(bytes, start, end));
   }
 
-  protected forget(): void {
+  forget(): void {
     this.#request = undefined;
     this.conversation.loseRequests();
   }
@@ -102,7 +102,7 @@ function readParameters(request: WebRequest, bytes: Buffer, start: number, end: 
   return true;
 }
 
-class Responses extends MessageReader {
+class Responses extends Messages {
   readonly #session: Fastcgi;
   #isLast = false;
 
@@ -111,7 +111,7 @@ class Responses extends MessageReader {
     this.#session = session;
   }
 
-  protected parse(bytes: Buffer, start: number, end: number): number {
+  parse(bytes: Buffer, start: number, end: number): number {
     if (end - start < HEADER_BYTES) return this.need(HEADER_BYTES);
     if (!isRecord(bytes, start, end)) return this.lose("malformed");
     const { call } = this.#session;
@@ -126,18 +126,18 @@ class Responses extends MessageReader {
     return lengthOfRecord(bytes, start);
   }
 
-  protected passed(): void {
+  passed(): void {
     const { call } = this.#session;
     if (!this.#isLast || call === undefined) return;
     this.#session.call = undefined;
     this.conversation.end(call, outcomeOfHttp(call.status));
   }
 
-  protected resumes(bytes: Buffer, start: number, end: number): boolean {
+  resumes(bytes: Buffer, start: number, end: number): boolean {
     return this.#session.call !== undefined && isRecord(bytes, start, end);
   }
 
-  protected forget(): void {
+  forget(): void {
     this.#session.call = undefined;
     this.conversation.loseAnswers(!this.#session.client.isLost);
   }

@@ -4,22 +4,15 @@
  *     start line ──► headers ──► a body of known length, or up to the end of the connection ──► start line
  *                        └─────► chunks ──► trailers ─────────────────────────────────────────────┘
  */
-import {
-  CARRIAGE_RETURN,
-  decimal,
-  find,
-  latin1,
-  LINE_FEED,
-  SPACE,
-  startsWith,
-  startsWithAnyCase,
-  uint8,
-} from "../bytes.ts";
+import { CHECK_USER_AGENT } from "#model/network/network.ts";
+import { decimal, find, latin1, LINE_FEED, SPACE, startsWith, startsWithAnyCase, uint8 } from "../bytes.ts";
 import { LONGEST_TARGET_BYTES } from "../shapes/mask-path.ts";
 import { type Conversation, type OpenCall, outcomeOfHttp, type Parser, type Side } from "./conversation.ts";
-import { MessageReader } from "./message-reader.ts";
-import { beginRequest, emptyRequest, isCheckAgent, isEventStream, statusText } from "./web-request.ts";
+import { type MessageReader, Messages } from "./message-reader.ts";
+import { beginRequest, emptyRequest, EVENT_STREAM, statusText } from "./web-request.ts";
 
+const COLON = 0x3a;
+const QUESTION_MARK = 0x3f;
 const LONGEST_METHOD_BYTES = 17;
 /** The rest of a longer line is skipped. */
 const EXAMINED_LINE_BYTES = LONGEST_METHOD_BYTES + LONGEST_TARGET_BYTES + 16;
@@ -36,23 +29,25 @@ export function isHttp1Request(bytes: Buffer, start: number, end: number): boole
 export type Successor = (kind: "http2" | "tunnel" | "other") => Parser;
 
 export class Http1 implements Parser {
-  readonly client: Requests;
-  readonly server: Responses;
+  readonly client: MessageReader;
+  readonly server: MessageReader;
   readonly successor: Successor;
   calls: OpenCall[] = [];
+  readonly #responses: Responses;
 
   constructor(conversation: Conversation, isJoined: boolean, successor: Successor) {
     this.successor = successor;
-    this.client = new Requests(conversation, isJoined, this);
-    this.server = new Responses(conversation, isJoined, this);
+    this.client = new Requests(conversation, isJoined, this).reader;
+    this.#responses = new Responses(conversation, isJoined, this);
+    this.server = this.#responses.reader;
   }
 
   finish(side: Side): void {
-    if (side === "server") this.server.finish();
+    if (side === "server") this.#responses.finish();
   }
 }
 
-abstract class Messages extends MessageReader {
+abstract class Lines extends Messages {
   protected readonly session: Http1;
   #state: "start" | "headers" | "body" | "chunk size" | "trailers" | "complete" = "start";
   /** -1 stands for a message that does not state its length. */
@@ -71,7 +66,7 @@ abstract class Messages extends MessageReader {
   protected abstract endHeaders(): void;
   protected abstract endMessage(): void;
 
-  protected parse(bytes: Buffer, start: number, end: number): number {
+  parse(bytes: Buffer, start: number, end: number): number {
     if (this.#state === "body") {
       this.#state = "complete";
       return this.bodyBytes;
@@ -79,11 +74,12 @@ abstract class Messages extends MessageReader {
     const limit = Math.min(end, start + EXAMINED_LINE_BYTES);
     const lineEnd = find(bytes, LINE_FEED, start, limit);
     if (lineEnd === end && end - start < EXAMINED_LINE_BYTES) return this.need(end - start + 1);
-    const textEnd = lineEnd > start && bytes[lineEnd - 1] === CARRIAGE_RETURN ? lineEnd - 1 : lineEnd;
+    let textEnd = lineEnd;
+    while (textEnd > start && uint8(bytes, textEnd - 1) <= SPACE) textEnd--;
     const followingBytes = this.#readLine(bytes, start, textEnd);
-    if (this.isLost) return 0;
+    if (this.reader.isLost) return 0;
     if (lineEnd < limit) return lineEnd + 1 - start + followingBytes;
-    return followingBytes === 0 ? this.restOfLine(limit - start) : this.lose("malformed");
+    return followingBytes === 0 ? this.reader.restOfLine(limit - start) : this.lose("malformed");
   }
 
   /** Returns the length of the chunk that follows the line. */
@@ -101,9 +97,9 @@ abstract class Messages extends MessageReader {
       if (!this.readStartLine(bytes, start, end)) return this.lose("malformed");
     } else if (start === end) {
       this.endHeaders();
-      if (!this.isLost) this.#state = this.isChunked ? "chunk size" : this.bodyBytes > 0 ? "body" : "complete";
+      if (!this.reader.isLost) this.#state = this.isChunked ? "chunk size" : this.bodyBytes > 0 ? "body" : "complete";
     } else if (startsWithAnyCase(bytes, start, end, "content-length:")) {
-      this.bodyBytes = Number(/^\d{1,15}$/.exec(valueOf(bytes, start, end))?.[0] ?? -1);
+      this.bodyBytes = decimal(bytes, startOfValue(bytes, start, end), end);
     } else if (startsWithAnyCase(bytes, start, end, "transfer-encoding:")) {
       this.isChunked = /chunked$/i.test(valueOf(bytes, start, end));
     } else {
@@ -112,26 +108,28 @@ abstract class Messages extends MessageReader {
     return 0;
   }
 
-  protected passed(): void {
+  passed(): void {
     if (this.#state !== "complete") return;
     this.#state = "start";
     this.endMessage();
   }
 
-  protected forget(): void {
+  forget(): void {
     this.#state = "start";
   }
 }
 
-function valueOf(bytes: Buffer, start: number, end: number): string {
-  let at = find(bytes, 0x3a, start, end) + 1;
-  let stop = end;
-  while (at < stop && uint8(bytes, at) <= SPACE) at++;
-  while (at < stop && uint8(bytes, stop - 1) <= SPACE) stop--;
-  return latin1(bytes, at, stop);
+function startOfValue(bytes: Buffer, start: number, end: number): number {
+  let at = find(bytes, COLON, start, end) + 1;
+  while (at < end && uint8(bytes, at) <= SPACE) at++;
+  return at;
 }
 
-class Requests extends Messages {
+function valueOf(bytes: Buffer, start: number, end: number): string {
+  return latin1(bytes, startOfValue(bytes, start, end), end);
+}
+
+class Requests extends Lines {
   #request = emptyRequest();
   #startMs = 0;
 
@@ -142,10 +140,15 @@ class Requests extends Messages {
     const hasVersion = startsWith(bytes, targetEnd, end, " HTTP/1.");
     if (bytes[methodEnd] !== SPACE || methodEnd === end || !(hasVersion || isLong)) return false;
     this.conversation.connection.protocolVersion = hasVersion && bytes[end - 1] === 0x30 ? "1.0" : "1.1";
-    this.#startMs = this.messageMs;
+    this.#startMs = this.reader.messageMs;
     this.#request = emptyRequest();
     this.#request.method = latin1(bytes, start, methodEnd);
-    const pathEnd = find(bytes, 0x3f, methodEnd + 1, Math.min(targetEnd, methodEnd + 1 + LONGEST_TARGET_BYTES));
+    const pathEnd = find(
+      bytes,
+      QUESTION_MARK,
+      methodEnd + 1,
+      Math.min(targetEnd, methodEnd + 1 + LONGEST_TARGET_BYTES),
+    );
     this.#request.target = latin1(bytes, methodEnd + 1, pathEnd);
     return true;
   }
@@ -154,7 +157,7 @@ class Requests extends Messages {
     if (startsWithAnyCase(bytes, start, end, "traceparent:")) {
       this.#request.traceparent = valueOf(bytes, start, end);
     } else if (startsWithAnyCase(bytes, start, end, "user-agent:")) {
-      this.#request.isCheck = isCheckAgent(valueOf(bytes, start, end));
+      this.#request.isCheck = startsWith(bytes, startOfValue(bytes, start, end), end, CHECK_USER_AGENT);
     } else if (this.conversation.connection.serverName === undefined && startsWithAnyCase(bytes, start, end, "host:")) {
       this.#request.host = valueOf(bytes, start, end);
     }
@@ -168,17 +171,17 @@ class Requests extends Messages {
 
   protected endMessage(): void {}
 
-  protected resumes(bytes: Buffer, start: number, end: number): boolean {
+  resumes(bytes: Buffer, start: number, end: number): boolean {
     return this.conversation.resumesRequests(isHttp1Request(bytes, start, end));
   }
 
-  protected override forget(): void {
+  override forget(): void {
     super.forget();
     this.conversation.loseRequests();
   }
 }
 
-class Responses extends Messages {
+class Responses extends Lines {
   #status = 0;
   #upgradesToHttp2 = false;
 
@@ -190,7 +193,7 @@ class Responses extends Messages {
   protected readHeader(bytes: Buffer, start: number, end: number): void {
     const call = this.session.calls[0];
     if (call !== undefined && startsWithAnyCase(bytes, start, end, "content-type:"))
-      call.isBlocking = isEventStream(valueOf(bytes, start, end));
+      call.isBlocking = startsWith(bytes, startOfValue(bytes, start, end), end, EVENT_STREAM);
     if (this.#status === 101 && startsWithAnyCase(bytes, start, end, "upgrade:"))
       this.#upgradesToHttp2 = valueOf(bytes, start, end) === "h2c";
   }
@@ -229,11 +232,11 @@ class Responses extends Messages {
     if (call?.status !== undefined && isComplete) this.conversation.end(call, outcomeOfHttp(call.status));
   }
 
-  protected resumes(bytes: Buffer, start: number, end: number): boolean {
+  resumes(bytes: Buffer, start: number, end: number): boolean {
     return startsWith(bytes, start, end, "HTTP/1.");
   }
 
-  protected override forget(): void {
+  override forget(): void {
     super.forget();
     this.session.calls = [];
     this.conversation.loseAnswers(!this.session.client.isLost);

@@ -3,13 +3,13 @@ import { grpcStatusNames, isServerFailure } from "#model/telemetry/grpc-status.t
 import { int32be, startsWith, uint24be, uint8 } from "../bytes.ts";
 import { type Conversation, type OpenCall, outcomeOfHttp, type Parser } from "./conversation.ts";
 import { type Headers, HeaderTable } from "./hpack.ts";
-import { MessageReader } from "./message-reader.ts";
+import { type MessageReader, Messages } from "./message-reader.ts";
 import { beginRequest, isCheckAgent, isEventStream, statusText } from "./web-request.ts";
 
 export const PREFACE = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const HEADER_BYTES = 9;
 const LONGEST_BLOCK_BYTES = 65_536;
-const frames = { data: 0, headers: 1, reset: 3, promise: 5, continuation: 9 } as const;
+const frames = { data: 0, headers: 1, reset: 3, settings: 4, promise: 5, continuation: 9 } as const;
 const flags = { endStream: 0x01, endHeaders: 0x04, padded: 0x08, priority: 0x20 } as const;
 /** PRIORITY, RST_STREAM, PING and WINDOW_UPDATE have these lengths. */
 const FIXED_LENGTHS: Readonly<Record<number, number>> = { 2: 5, 3: 4, 6: 8, 8: 4 };
@@ -19,6 +19,12 @@ const STREAM_MS = 1_000;
 interface Stream {
   readonly call: OpenCall;
   firstDataMs: number | undefined;
+}
+
+/** A server may send its settings before the client has said anything. Needs the first 8 bytes. */
+export function isHttp2Settings(bytes: Buffer, start: number): boolean {
+  const length = uint24be(bytes, start);
+  return length % 6 === 0 && length < 256 && bytes[start + 3] === frames.settings && int32be(bytes, start + 4) === 0;
 }
 
 /** Returns whether a packet consists of frames, and has the headers of a request among them. */
@@ -39,33 +45,39 @@ function countHeaderFrames(bytes: Buffer, start: number, end: number): number {
 }
 
 export class Http2 implements Parser {
-  readonly client: Frames;
-  readonly server: Frames;
+  readonly client: MessageReader;
+  readonly server: MessageReader;
+  readonly isMultiplexed = true;
   readonly streams = new Map<number, Stream>();
+  readonly #sides: readonly [Frames, Frames];
 
   constructor(conversation: Conversation, isJoined: boolean) {
     conversation.connection.protocolVersion = "2";
-    this.client = new Requests(conversation, isJoined, this);
-    this.server = new Responses(conversation, isJoined, this);
+    this.#sides = [new Requests(conversation, isJoined, this), new Responses(conversation, isJoined, this)];
+    [this.client, this.server] = [this.#sides[0].reader, this.#sides[1].reader];
+  }
+
+  release(): void {
+    for (const side of this.#sides) side.table.clear();
   }
 }
 
-abstract class Frames extends MessageReader {
+abstract class Frames extends Messages {
   protected readonly streams: Map<number, Stream>;
-  readonly #table: HeaderTable;
+  readonly table: HeaderTable;
   #endsStream: number | undefined;
 
   constructor(conversation: Conversation, isJoined: boolean, session: Http2) {
     super(conversation, isJoined);
     this.streams = session.streams;
-    this.#table = new HeaderTable(conversation.context.budget);
+    this.table = new HeaderTable(conversation.context.budget);
   }
 
   protected abstract readHeaders(id: number, headers: Headers): void;
   protected abstract readData(id: number): void;
   protected abstract endStream(id: number): void;
 
-  protected parse(bytes: Buffer, start: number, end: number): number {
+  parse(bytes: Buffer, start: number, end: number): number {
     if (end - start < HEADER_BYTES) return this.need(HEADER_BYTES);
     if (startsWith(bytes, start, end, PREFACE.slice(0, HEADER_BYTES))) return PREFACE.length;
     const type = bytes[start + 3];
@@ -107,11 +119,11 @@ abstract class Frames extends MessageReader {
       continuations.length === 0 ? undefined : Buffer.concat([bytes.subarray(blockStart, blockEnd), ...continuations]);
     const headers =
       joined === undefined
-        ? this.#table.decode(bytes, blockStart, blockEnd)
-        : this.#table.decode(joined, 0, joined.length);
+        ? this.table.decode(bytes, blockStart, blockEnd)
+        : this.table.decode(joined, 0, joined.length);
     if (headers === undefined) return this.lose("malformed");
     if (!isPromise) this.readHeaders(id, headers);
-    return this.isLost ? 0 : at - start;
+    return this.reader.isLost ? 0 : at - start;
   }
 
   #reset(id: number): void {
@@ -131,34 +143,34 @@ abstract class Frames extends MessageReader {
     return stream;
   }
 
-  protected passed(): void {
+  passed(): void {
     if (this.#endsStream !== undefined) this.endStream(this.#endsStream);
     this.#endsStream = undefined;
   }
 
-  protected resumes(bytes: Buffer, start: number, end: number): boolean {
+  resumes(bytes: Buffer, start: number, end: number): boolean {
     return countHeaderFrames(bytes, start, end) >= 0;
   }
 
-  protected forget(): void {
+  forget(): void {
     this.#endsStream = undefined;
-    this.#table.clear();
-  }
-
-  override release(): void {
-    super.release();
-    this.#table.clear();
+    this.table.clear();
   }
 }
 
 class Requests extends Frames {
   #lastId = 0;
+  #hadGrpc = false;
 
   protected readHeaders(id: number, headers: Headers): void {
     // Further headers on a stream are trailers.
     if (id <= this.#lastId) return;
     this.#lastId = id;
-    const isGrpc = /^application\/grpc(?:$|[+;])/.test(headers["content-type"] ?? "");
+    // After a gap, the type is an unknown entry of the table.
+    const type = headers["content-type"];
+    const isGrpc =
+      type === undefined ? this.#hadGrpc && headers[":method"] !== "GET" : /^application\/grpc(?:$|[+;])/.test(type);
+    this.#hadGrpc ||= isGrpc;
     const request = {
       method: headers[":method"] ?? "",
       target: headers[":path"] ?? "",
@@ -166,7 +178,7 @@ class Requests extends Frames {
       traceparent: headers.traceparent,
       isCheck: isCheckAgent(headers["user-agent"] ?? ""),
     };
-    const call = beginRequest(this.conversation, isGrpc ? "grpc" : "http", request, this.messageMs);
+    const call = beginRequest(this.conversation, isGrpc ? "grpc" : "http", request, this.reader.messageMs);
     if (call === undefined) this.lose("memory");
     else this.streams.set(id, { call, firstDataMs: undefined });
   }
@@ -175,7 +187,7 @@ class Requests extends Frames {
 
   protected endStream(): void {}
 
-  protected override forget(): void {
+  override forget(): void {
     super.forget();
     this.#lastId = 0;
   }
@@ -210,7 +222,7 @@ class Responses extends Frames {
   }
 
   /** The gap may have had the end of any stream. */
-  protected override forget(): void {
+  override forget(): void {
     super.forget();
     this.streams.clear();
     this.conversation.loseAnswers(true);

@@ -14,12 +14,51 @@ const STEP_BYTES = 256;
 /** V8 needs this much for a buffer, besides its content. */
 const BUFFER_BYTES = 256;
 
-export abstract class MessageReader implements SideReader {
+/** The messages of one side of a protocol. */
+export abstract class Messages {
+  readonly reader: MessageReader;
   protected readonly conversation: Conversation;
+
+  /** @param isJoined says that the connection was first seen in the middle */
+  constructor(conversation: Conversation, isJoined: boolean) {
+    this.conversation = conversation;
+    this.reader = new MessageReader(conversation, isJoined, this);
+  }
+
+  /**
+   * Returns the length of the message at `start`, which may reach beyond `end`, or the result of `need` or `lose`. The
+   * result must not depend on how many bytes there are beyond those needed, and only bytes of this message may be needed.
+   */
+  abstract parse(bytes: Buffer, start: number, end: number): number;
+
+  /** Is called when the last byte of the message has gone by. */
+  abstract passed(): void;
+
+  /** Returns whether a packet begins with a message, so that reading can go on there. */
+  abstract resumes(bytes: Buffer, start: number, end: number): boolean;
+
+  /** Forgets the state after the place was lost. */
+  abstract forget(): void;
+
+  /** Asks to be called again when the message's first `length` bytes are there. */
+  protected need(length: number): number {
+    return -length;
+  }
+
+  protected lose(reason: LossReason): number {
+    this.reader.lose(reason);
+    return 0;
+  }
+}
+
+/** Protocols do not extend this class, because V8 makes its loop far slower if it sees more than four classes in it. */
+export class MessageReader implements SideReader {
   /** The time of the first packet of the current message. */
-  protected messageMs = 0;
+  messageMs = Number.NaN;
   /** No more of the current message will come, so the parser should use what there is. */
-  protected isCut = false;
+  isCut = false;
+  readonly #conversation: Conversation;
+  readonly #messages: Messages;
   #isLost: boolean;
   #isReleased = false;
   #skipBytes = 0;
@@ -28,57 +67,36 @@ export abstract class MessageReader implements SideReader {
   #keptBytes = 0;
   #neededBytes = 0;
 
-  /** @param isLost says that the connection was first seen in the middle */
-  constructor(conversation: Conversation, isLost: boolean) {
-    this.conversation = conversation;
+  constructor(conversation: Conversation, isLost: boolean, messages: Messages) {
+    this.#conversation = conversation;
     this.#isLost = isLost;
+    this.#messages = messages;
   }
-
-  /**
-   * Returns the length of the message at `start`, which may reach beyond `end`, or the result of `need` or `lose`. The
-   * result must not depend on how many bytes there are beyond those needed, and only bytes of this message may be needed.
-   */
-  protected abstract parse(bytes: Buffer, start: number, end: number): number;
-
-  /** Is called when the last byte of the message has gone by. */
-  protected abstract passed(): void;
-
-  /** Returns whether a packet begins with a message, so that reading can go on there. */
-  protected abstract resumes(bytes: Buffer, start: number, end: number): boolean;
-
-  /** Forgets the state after the place was lost. */
-  protected abstract forget(): void;
 
   get isLost(): boolean {
     return this.#isLost;
   }
 
-  /** Asks to be called again when the message's first `length` bytes are there. */
-  protected need(length: number): number {
-    return -length;
-  }
-
   /** Says that the message has `length` bytes, and then all up to the next line feed. */
-  protected restOfLine(length: number): number {
+  restOfLine(length: number): number {
     this.#skipsLine = true;
     return length;
   }
 
-  lose(reason: LossReason): number {
-    if (this.#isReleased) return 0;
-    if (!this.#isLost) this.conversation.reportLoss(reason);
+  lose(reason: LossReason): void {
+    if (this.#isReleased) return;
+    if (!this.#isLost) this.#conversation.reportLoss(reason);
     this.#isLost = true;
     this.#skipBytes = 0;
     this.#discard();
-    this.forget();
-    return 0;
+    this.#messages.forget();
   }
 
   read(bytes: Buffer, start: number, end: number): number {
     if (this.#isLost) {
       // These bytes may answer a request that has come meanwhile. If it stayed, it would get the next one's answer.
-      if (!this.resumes(bytes, start, end)) {
-        this.forget();
+      if (!this.#messages.resumes(bytes, start, end)) {
+        this.#messages.forget();
         return end;
       }
       this.#isLost = this.#skipsLine = false;
@@ -94,10 +112,10 @@ export abstract class MessageReader implements SideReader {
         at = find(bytes, LINE_FEED, at, end) + 1;
         if (at > end) return end;
         this.#skipsLine = false;
-        this.passed();
+        this.#messages.passed();
       } else if (this.#kept === undefined) {
-        this.messageMs = this.conversation.nowMs;
-        const length = this.parse(bytes, at, end);
+        this.messageMs = this.#conversation.nowMs;
+        const length = this.#messages.parse(bytes, at, end);
         if (length >= 0) this.#skipBytes = length;
         else return this.#keep(bytes, at, end, -length);
       } else {
@@ -109,7 +127,7 @@ export abstract class MessageReader implements SideReader {
 
   #skip(length: number): void {
     this.#skipBytes -= length;
-    if (this.#skipBytes === 0 && !this.#skipsLine) this.passed();
+    if (this.#skipBytes === 0 && !this.#skipsLine) this.#messages.passed();
   }
 
   #continue(bytes: Buffer, start: number, end: number): number {
@@ -117,7 +135,7 @@ export abstract class MessageReader implements SideReader {
     const stop = Math.min(end, start + Math.max(this.#neededBytes - earlierBytes, STEP_BYTES));
     this.#keep(bytes, start, stop, this.#neededBytes);
     if (this.#kept === undefined || this.#keptBytes < this.#neededBytes) return stop;
-    const length = this.parse(this.#kept, 0, this.#keptBytes);
+    const length = this.#messages.parse(this.#kept, 0, this.#keptBytes);
     if (length < 0) {
       this.#neededBytes = -length;
       return stop;
@@ -128,7 +146,7 @@ export abstract class MessageReader implements SideReader {
 
   #passKept(length: number, keptBytes: number): void {
     this.#discard();
-    if (length < keptBytes) return void this.lose("malformed");
+    if (length < keptBytes) return this.lose("malformed");
     this.#skipBytes = length;
     this.#skip(keptBytes);
   }
@@ -137,7 +155,7 @@ export abstract class MessageReader implements SideReader {
     const length = this.#keptBytes + end - start;
     if (this.#kept === undefined || length > this.#kept.length) {
       const capacity = Math.max(2 * length, STEP_BYTES);
-      if (!this.conversation.context.budget.take(BUFFER_BYTES + capacity)) {
+      if (!this.#conversation.context.budget.take(BUFFER_BYTES + capacity)) {
         this.lose("memory");
         return end;
       }
@@ -154,7 +172,7 @@ export abstract class MessageReader implements SideReader {
   }
 
   #discard(): void {
-    if (this.#kept !== undefined) this.conversation.context.budget.release(BUFFER_BYTES + this.#kept.length);
+    if (this.#kept !== undefined) this.#conversation.context.budget.release(BUFFER_BYTES + this.#kept.length);
     this.#kept = undefined;
     this.#keptBytes = 0;
   }
@@ -162,7 +180,7 @@ export abstract class MessageReader implements SideReader {
   miss(length: number): void {
     if (this.#kept !== undefined) {
       this.isCut = true;
-      const messageBytes = this.parse(this.#kept, 0, this.#keptBytes);
+      const messageBytes = this.#messages.parse(this.#kept, 0, this.#keptBytes);
       this.isCut = false;
       if (messageBytes > 0) this.#passKept(messageBytes, this.#keptBytes);
     }

@@ -10,7 +10,7 @@ import { SqlMasker } from "../shapes/mask-sql.ts";
 import { LONGEST_STATEMENT_BYTES } from "../shapes/scrub-sql.ts";
 import { namedShape } from "../shapes/shape-cache.ts";
 import { type Conversation, hasNoRoomWithoutCall, type OpenCall, type Parser } from "./conversation.ts";
-import { MessageReader } from "./message-reader.ts";
+import { type MessageReader, Messages } from "./message-reader.ts";
 import {
   capabilities,
   commands,
@@ -55,8 +55,8 @@ interface Step {
 }
 
 export class Mysql implements Parser {
-  readonly client: Commands;
-  readonly server: Answers;
+  readonly client: MessageReader;
+  readonly server: MessageReader;
   readonly masker: SqlMasker;
   readonly statements: PreparedStatements<number>;
   steps: Step[] = [];
@@ -66,8 +66,8 @@ export class Mysql implements Parser {
     conversation.connection.system = "mysql";
     this.masker = new SqlMasker("mysql", conversation.context.shapes);
     this.statements = new PreparedStatements(conversation.context);
-    this.client = new Commands(conversation, isJoined, this);
-    this.server = new Answers(conversation, isJoined, this);
+    this.client = new Commands(conversation, isJoined, this).reader;
+    this.server = new Answers(conversation, isJoined, this).reader;
   }
 
   release(): void {
@@ -75,7 +75,7 @@ export class Mysql implements Parser {
   }
 }
 
-class Commands extends MessageReader {
+class Commands extends Messages {
   readonly #session: Mysql;
   #isLoggingIn: boolean;
   #isContinued = false;
@@ -88,7 +88,7 @@ class Commands extends MessageReader {
     this.#isLoggingIn = !isJoined;
   }
 
-  protected parse(bytes: Buffer, start: number, end: number): number {
+  parse(bytes: Buffer, start: number, end: number): number {
     if (end - start < HEADER_BYTES) return this.need(HEADER_BYTES);
     const length = uint24le(bytes, start);
     const payload = start + HEADER_BYTES;
@@ -97,7 +97,7 @@ class Commands extends MessageReader {
       if (end === payload && length > 0) return this.need(HEADER_BYTES + 1);
       const hasText = isCommand && (bytes[payload] === commands.query || bytes[payload] === commands.prepare);
       const neededBytes = Math.min(length, hasText ? LONGEST_STATEMENT_BYTES : EXAMINED_LOGIN_BYTES);
-      if (end - payload < neededBytes && !this.isCut) return this.need(HEADER_BYTES + neededBytes);
+      if (end - payload < neededBytes && !this.reader.isCut) return this.need(HEADER_BYTES + neededBytes);
       const stop = Math.min(end, payload + neededBytes);
       const hasRoom = this.#isLoggingIn
         ? this.#readLogin(bytes, payload, stop)
@@ -182,23 +182,23 @@ class Commands extends MessageReader {
     const { conversation } = this;
     const { masker } = this.#session;
     const call =
-      shape && conversation.begin(conversation.draft(shape, this.messageMs, hasText ? masker.trace : undefined));
+      shape && conversation.begin(conversation.draft(shape, this.reader.messageMs, hasText ? masker.trace : undefined));
     const { steps } = this.#session;
     if (call === undefined && (shape !== undefined || hasNoRoomWithoutCall(steps))) return false;
     steps.push({ answer, shape, call, database });
     return true;
   }
 
-  protected passed(): void {
+  passed(): void {
     if (this.#next === "tls") this.conversation.switchTo(new Waits(this.conversation, "handshake"));
     if (this.#next === "replication") this.conversation.switchTo(undefined);
   }
 
-  protected resumes(bytes: Buffer, start: number, end: number): boolean {
+  resumes(bytes: Buffer, start: number, end: number): boolean {
     return this.conversation.resumesRequests(isMysqlCommand(bytes, start, end));
   }
 
-  protected forget(): void {
+  forget(): void {
     this.#isLoggingIn = this.#isContinued = false;
     this.#next = undefined;
     this.#lastPrepared = UNKNOWN;
@@ -206,7 +206,7 @@ class Commands extends MessageReader {
   }
 }
 
-class Answers extends MessageReader {
+class Answers extends Messages {
   readonly #session: Mysql;
   #state: "greeting" | "first" | "columns" | "before rows" | "rows";
   #columnsLeft = 0;
@@ -220,7 +220,7 @@ class Answers extends MessageReader {
     this.#state = isJoined ? "first" : "greeting";
   }
 
-  protected parse(bytes: Buffer, start: number, end: number): number {
+  parse(bytes: Buffer, start: number, end: number): number {
     if (end - start < HEADER_BYTES) return this.need(HEADER_BYTES);
     const length = uint24le(bytes, start);
     const payload = start + HEADER_BYTES;
@@ -239,7 +239,7 @@ class Answers extends MessageReader {
     const { conversation } = this;
     this.#state = "first";
     if (bytes[start] === markers.error) {
-      const call = conversation.begin(conversation.draft(CONNECT, this.messageMs));
+      const call = conversation.begin(conversation.draft(CONNECT, this.reader.messageMs));
       if (call === undefined) return conversation.reportLoss("memory");
       call.status = String(uint16le(bytes, start + 1));
       return conversation.endByStatus(call);
@@ -304,7 +304,7 @@ class Answers extends MessageReader {
     return (status & statusFlags.moreResults) === 0;
   }
 
-  protected passed(): void {
+  passed(): void {
     if (!this.#isLast) return;
     const { conversation } = this;
     const [step, rows] = [this.#session.steps.shift(), this.#rows];
@@ -324,11 +324,11 @@ class Answers extends MessageReader {
     this.#rows = undefined;
   }
 
-  protected resumes(bytes: Buffer, start: number, end: number): boolean {
+  resumes(bytes: Buffer, start: number, end: number): boolean {
     return this.#session.steps.length > 0 && end - start > HEADER_BYTES && bytes[start + 3] === 1;
   }
 
-  protected forget(): void {
+  forget(): void {
     this.#beginAnswer();
     this.#isContinued = false;
     this.#session.steps = [];

@@ -13,7 +13,7 @@ import { SqlMasker } from "../shapes/mask-sql.ts";
 import { LONGEST_STATEMENT_BYTES } from "../shapes/scrub-sql.ts";
 import { namedShape } from "../shapes/shape-cache.ts";
 import { type Conversation, hasNoRoomWithoutCall, type OpenCall, type Parser } from "./conversation.ts";
-import { MessageReader } from "./message-reader.ts";
+import { type MessageReader, Messages } from "./message-reader.ts";
 import { PreparedStatements, unknownStatement } from "./prepared-statements.ts";
 import { Waits } from "./waits.ts";
 
@@ -64,8 +64,8 @@ function isMessage(types: string, bytes: Buffer, at: number): boolean {
 }
 
 export class Postgresql implements Parser {
-  readonly client: Requests;
-  readonly server: Answers;
+  readonly client: MessageReader;
+  readonly server: MessageReader;
   readonly masker: SqlMasker;
   readonly statements: PreparedStatements<string>;
   readonly portals: PreparedStatements<string>;
@@ -81,8 +81,8 @@ export class Postgresql implements Parser {
     this.masker = new SqlMasker("postgresql", conversation.context.shapes);
     this.statements = new PreparedStatements(conversation.context);
     this.portals = new PreparedStatements(conversation.context);
-    this.client = new Requests(conversation, isJoined, this);
-    this.server = new Answers(conversation, isJoined, this);
+    this.client = new Requests(conversation, isJoined, this).reader;
+    this.server = new Answers(conversation, isJoined, this).reader;
   }
 
   /** `pg_isready`, and a client that has to ask for a password, leave when the server asks them to log in. */
@@ -97,7 +97,7 @@ export class Postgresql implements Parser {
   }
 }
 
-class Requests extends MessageReader {
+class Requests extends Messages {
   readonly #session: Postgresql;
   #isStarting: boolean;
   /** Most drivers use the statement and the portal without a name, which need no map. */
@@ -110,7 +110,7 @@ class Requests extends MessageReader {
     this.#isStarting = !isJoined;
   }
 
-  protected parse(bytes: Buffer, start: number, end: number): number {
+  parse(bytes: Buffer, start: number, end: number): number {
     if (this.#isStarting) return this.#parseStartup(bytes, start, end);
     if (end - start < HEADER_BYTES) return this.need(HEADER_BYTES);
     if (!isMessage(REQUEST_TYPES, bytes, start)) return this.lose("malformed");
@@ -119,7 +119,7 @@ class Requests extends MessageReader {
     const mostBytes =
       type === "Q" || type === "P" ? LONGEST_STATEMENT_BYTES : "BEC".includes(type) ? EXAMINED_BYTES : 0;
     const neededBytes = Math.min(length, HEADER_BYTES + mostBytes);
-    if (end - start < neededBytes && !this.isCut) return this.need(neededBytes);
+    if (end - start < neededBytes && !this.reader.isCut) return this.need(neededBytes);
     const stop = Math.min(end, start + neededBytes);
     return this.#readMessage(type, bytes, start + HEADER_BYTES, stop) ? length : this.lose("memory");
   }
@@ -190,7 +190,8 @@ class Requests extends MessageReader {
   }
 
   #shapeAt(bytes: Buffer, start: number, end: number): CallShape {
-    const textEnd = find(bytes, 0, start, end);
+    // Buffer's search is faster for long texts, and the headers of the next packet have a zero at the latest.
+    const textEnd = Math.min(bytes.indexOf(0, start) >>> 0, end);
     return this.#session.masker.shapeOf(bytes, start, textEnd, textEnd === end);
   }
 
@@ -209,19 +210,19 @@ class Requests extends MessageReader {
   #push(kind: "query" | "parse" | "execute", shape: CallShape, hasText = false): boolean {
     const { conversation } = this;
     const call = conversation.begin(
-      conversation.draft(shape, this.messageMs, hasText ? this.#session.masker.trace : undefined),
+      conversation.draft(shape, this.reader.messageMs, hasText ? this.#session.masker.trace : undefined),
     );
     if (call !== undefined) this.#session.steps.push({ kind, call, awaitsParse: kind === "parse" });
     return call !== undefined;
   }
 
-  protected passed(): void {}
+  passed(): void {}
 
-  protected resumes(bytes: Buffer, start: number, end: number): boolean {
+  resumes(bytes: Buffer, start: number, end: number): boolean {
     return this.conversation.resumesRequests(isPostgresqlRequest(bytes, start, end));
   }
 
-  protected forget(): void {
+  forget(): void {
     this.#isStarting = false;
     this.#unnamedStatement = this.#unnamedPortal = UNKNOWN;
     this.conversation.loseRequests();
@@ -233,7 +234,7 @@ function nameAt(bytes: Buffer, start: number, end: number): string {
   return nameEnd <= start ? "" : latin1(bytes, start, nameEnd);
 }
 
-class Answers extends MessageReader {
+class Answers extends Messages {
   readonly #session: Postgresql;
   #type = "";
   #rows: number | undefined;
@@ -243,7 +244,7 @@ class Answers extends MessageReader {
     this.#session = session;
   }
 
-  protected parse(bytes: Buffer, start: number, end: number): number {
+  parse(bytes: Buffer, start: number, end: number): number {
     this.#type = String.fromCharCode(uint8(bytes, start));
     if (this.#session.awaitsEncryption) {
       this.#session.awaitsEncryption = false;
@@ -277,7 +278,7 @@ class Answers extends MessageReader {
     if (step !== undefined && step.kind !== "sync") step.call.status ??= code;
   }
 
-  protected passed(): void {
+  passed(): void {
     switch (this.#type) {
       case "D":
         this.#rows = (this.#rows ?? 0) + 1;
@@ -338,11 +339,11 @@ class Answers extends MessageReader {
     this.#rows = undefined;
   }
 
-  protected resumes(bytes: Buffer, start: number, end: number): boolean {
+  resumes(bytes: Buffer, start: number, end: number): boolean {
     return this.#session.steps.length > 0 && end - start >= HEADER_BYTES && isMessage(ANSWER_TYPES, bytes, start);
   }
 
-  protected forget(): void {
+  forget(): void {
     this.#rows = undefined;
     this.#session.steps = [];
     this.#session.awaitsEncryption = false;

@@ -6,7 +6,7 @@ import { copyOf, find, latin1, LINE_FEED, startsWith, uint16be } from "../bytes.
 import type { Conversation, Parser, Side, SideReader } from "./conversation.ts";
 import { Fastcgi, isFastcgiRequest } from "./fastcgi.ts";
 import { Http1, isHttp1Request } from "./http1.ts";
-import { Http2, isHttp2Request, PREFACE } from "./http2.ts";
+import { Http2, isHttp2Request, isHttp2Settings, PREFACE } from "./http2.ts";
 import { isMysqlCommand, isMysqlGreeting } from "./mysql-packets.ts";
 import { Mysql } from "./mysql.ts";
 import { isPostgresqlRequest, isPostgresqlStartup, Postgresql } from "./postgresql.ts";
@@ -38,7 +38,10 @@ const tcp: Create = (conversation) => new Waits(conversation, "tcp");
 /** Returns undefined while more bytes could change the answer. */
 function recognizeOpening(side: Side, bytes: Buffer, start: number, end: number): Create | undefined {
   const length = end - start;
-  if (side === "server") return length < 8 ? undefined : isMysqlGreeting(bytes, start) ? mysql : tcp;
+  if (side === "server") {
+    if (length < 8) return undefined;
+    return isMysqlGreeting(bytes, start) ? mysql : isHttp2Settings(bytes, start) ? http2 : tcp;
+  }
   if (isHttp1Request(bytes, start, end)) return http1;
   if (length >= 8 && isPostgresqlStartup(bytes, start)) return postgresql;
   if (

@@ -4,7 +4,7 @@
  */
 import { decimal, find, latin1, LINE_FEED, uint8 } from "../bytes.ts";
 import type { Conversation, OpenCall, Parser } from "./conversation.ts";
-import { MessageReader } from "./message-reader.ts";
+import { type MessageReader, Messages } from "./message-reader.ts";
 import {
   codeOfError,
   findCommand,
@@ -37,19 +37,19 @@ export function isRedisCommand(bytes: Buffer, start: number, end: number): boole
 }
 
 export class Redis implements Parser {
-  readonly client: Commands;
-  readonly server: Replies;
+  readonly client: MessageReader;
+  readonly server: MessageReader;
   steps: Step[] = [];
 
   constructor(conversation: Conversation, isJoined: boolean) {
     conversation.connection.system = "redis";
     conversation.connection.database = isJoined ? undefined : "0";
-    this.client = new Commands(conversation, isJoined, this);
-    this.server = new Replies(conversation, isJoined, this);
+    this.client = new Commands(conversation, isJoined, this).reader;
+    this.server = new Replies(conversation, isJoined, this).reader;
   }
 }
 
-class Commands extends MessageReader {
+class Commands extends Messages {
   readonly #session: Redis;
   #command = OTHER_COMMAND;
   #startMs = 0;
@@ -65,18 +65,18 @@ class Commands extends MessageReader {
     this.#session = session;
   }
 
-  protected parse(bytes: Buffer, start: number, end: number): number {
+  parse(bytes: Buffer, start: number, end: number): number {
     const limit = Math.min(end, start + EXAMINED_LINE_BYTES);
     const lineEnd = find(bytes, LINE_FEED, start, limit);
     if (lineEnd === end && end - start < EXAMINED_LINE_BYTES) return this.need(end - start + 1);
     const lineBytes = lineEnd + 1 - start;
     const number = lineEnd === limit ? -1 : decimal(bytes, start + 1, lineEnd - 1);
     if (this.#index === this.#count) {
-      [this.#startMs, this.#index, this.#database, this.#isBlocking] = [this.messageMs, 0, undefined, false];
+      [this.#startMs, this.#index, this.#database, this.#isBlocking] = [this.reader.messageMs, 0, undefined, false];
       this.#count = Math.max(number, 0);
       if (bytes[start] === ARRAY) return number === -1 ? this.lose("malformed") : lineBytes;
       this.#readTyped(latin1(bytes, start, lineEnd));
-      return lineEnd === limit ? this.restOfLine(limit - start) : lineBytes;
+      return lineEnd === limit ? this.reader.restOfLine(limit - start) : lineBytes;
     }
     if (bytes[start] !== STRING || number === -1) return this.lose("malformed");
     const isExamined = (this.#index === 0 || this.#examinesArguments) && number <= LONGEST_COMMAND_BYTES;
@@ -108,7 +108,7 @@ class Commands extends MessageReader {
     else if (text === "BLOCK") this.#isBlocking = true;
   }
 
-  protected passed(): void {
+  passed(): void {
     if (this.#count === 0 || this.#index < this.#count) return;
     const { conversation } = this;
     const command = this.#command;
@@ -121,11 +121,11 @@ class Commands extends MessageReader {
     this.#session.steps.push({ command, call, database: this.#database, confirmationsLeft: this.#count - 1 });
   }
 
-  protected resumes(bytes: Buffer, start: number, end: number): boolean {
+  resumes(bytes: Buffer, start: number, end: number): boolean {
     return this.conversation.resumesRequests(isRedisCommand(bytes, start, end));
   }
 
-  protected forget(): void {
+  forget(): void {
     this.#count = this.#index = 0;
     this.conversation.loseRequests();
   }
@@ -134,7 +134,7 @@ class Commands extends MessageReader {
 /** What a top-level value turns out to be. The first element of a `message` says whether it confirms a command. */
 type Kind = "reply" | "message" | "confirmation" | "unasked";
 
-class Replies extends MessageReader {
+class Replies extends Messages {
   readonly #session: Redis;
   #valuesLeft = 0;
   #kind: Kind = "reply";
@@ -145,7 +145,7 @@ class Replies extends MessageReader {
     this.#session = session;
   }
 
-  protected parse(bytes: Buffer, start: number, end: number): number {
+  parse(bytes: Buffer, start: number, end: number): number {
     const limit = Math.min(end, start + EXAMINED_LINE_BYTES);
     const lineEnd = find(bytes, LINE_FEED, start, limit);
     if (lineEnd === end && end - start < EXAMINED_LINE_BYTES) return this.need(end - start + 1);
@@ -154,7 +154,7 @@ class Replies extends MessageReader {
     if ("+-:_#,(".includes(type)) {
       this.#count(type, 0);
       if (type === "-") this.#error ??= codeOfError(latin1(bytes, start + 1, lineEnd));
-      return lineEnd === limit ? this.restOfLine(limit - start) : lineBytes;
+      return lineEnd === limit ? this.reader.restOfLine(limit - start) : lineBytes;
     }
     const isNull = lineBytes === 5 && bytes[start + 1] === "-".charCodeAt(0);
     const number = isNull ? 0 : decimal(bytes, start + 1, lineEnd - 1);
@@ -195,7 +195,7 @@ class Replies extends MessageReader {
     return command?.isSubscribing === true && command === findCommand(name) ? "confirmation" : "unasked";
   }
 
-  protected passed(): void {
+  passed(): void {
     const { steps } = this.#session;
     const step = steps[0];
     if (this.#valuesLeft > 0 || step === undefined || this.#kind === "unasked" || this.#kind === "message") return;
@@ -209,12 +209,12 @@ class Replies extends MessageReader {
     else this.conversation.endByStatus(call);
   }
 
-  protected resumes(bytes: Buffer, start: number, end: number): boolean {
+  resumes(bytes: Buffer, start: number, end: number): boolean {
     const text = latin1(bytes, start, Math.min(end, start + EXAMINED_LINE_BYTES));
     return this.#session.steps.length > 0 && /^(?:[$*~>%|=!:]-?\d+\r\n|[+-][A-Za-z]|[_#,(].{0,20}\r\n)/.test(text);
   }
 
-  protected forget(): void {
+  forget(): void {
     this.#valuesLeft = 0;
     this.#session.steps = [];
     this.conversation.loseAnswers(!this.#session.client.isLost);

@@ -58,6 +58,10 @@ export class Waits implements Parser {
   #expectsAnswer = false;
   #wasPushed = false;
   #isOneWay = false;
+  /** The server pushes messages, as a queue does. What the client sends then are mostly acknowledgements. */
+  #isSubscriber = false;
+  /** The client has offered HTTP in its greeting. */
+  #isHttp = false;
 
   constructor(conversation: Conversation, kind: Opaque) {
     this.#conversation = conversation;
@@ -96,6 +100,7 @@ export class Waits implements Parser {
       this.#hello = copyOf(hello, 0, hello.length);
     } else {
       this.#conversation.connection.serverName = serverNameOf(hello) ?? this.#conversation.connection.serverName;
+      this.#isHttp = hello.includes("\x02h2") || hello.includes("\x08http/1.1");
       this.#phase = "handshake";
     }
   }
@@ -150,7 +155,7 @@ export class Waits implements Parser {
       // A heartbeat does not shorten the wait for an answer.
       if (this.#expectsAnswer) return;
       this.#endAnswer();
-      this.#wasPushed = silenceMs > SILENCE_MS;
+      if (silenceMs > SILENCE_MS) this.#notePush(length);
     }
     this.#serverMs = nowMs;
     this.#answerBytes += length;
@@ -160,9 +165,8 @@ export class Waits implements Parser {
   #answerOpen(call: OpenCall, length: number): void {
     const { nowMs, connection } = this.#conversation;
     const isControlQuestion = this.#isControl(this.#questionBytes);
-    const isHeartbeat = isControlQuestion && (this.#protocol === "tls" || this.#isControl(length));
-    if (isHeartbeat && nowMs - this.#clientMs > SILENCE_MS) {
-      this.#wasPushed = true;
+    if (this.#wasIdle(isControlQuestion, length)) {
+      this.#notePush(length);
       return this.#dropOpen();
     }
     this.#open = undefined;
@@ -173,6 +177,23 @@ export class Waits implements Parser {
       this.#protocol === "tls" && connection.system === undefined && !isControlQuestion && mayBePrelude;
     if (call.shape === HANDSHAKE) [this.#phase, this.#expectsAnswer] = ["first question", false];
     else this.#phase = "established";
+  }
+
+  /** A greeting, and the rest of an answer when a connection is joined, come unasked too. */
+  #notePush(length: number): void {
+    const isKnown = this.#isHttp || this.#conversation.connection.system !== undefined;
+    this.#wasPushed = true;
+    this.#isSubscriber ||= !isKnown && !this.#isControl(length) && this.#serverMs > -Infinity;
+  }
+
+  /** Returns whether the server's bytes only happen to follow the client's. */
+  #wasIdle(isControlQuestion: boolean, answerBytes: number): boolean {
+    const waitedMs = this.#conversation.nowMs - this.#clientMs;
+    if (this.#isSubscriber) return waitedMs > PAUSE_MS;
+    // HTTP/2 compresses a repeated request to the size of a heartbeat. An acknowledgement would follow the server at once.
+    const isRequest =
+      this.#isHttp && answerBytes >= SMALLEST_LATE_ANSWER_BYTES && this.#clientMs - this.#serverMs > PAUSE_MS;
+    return isControlQuestion && !isRequest && waitedMs > SILENCE_MS;
   }
 
   #endAnswer(): void {
@@ -208,7 +229,10 @@ export class Waits implements Parser {
     const call = this.#open;
     const hasWaited = this.#conversation.nowMs - this.#clientMs > SILENCE_MS;
     const isQuestion =
-      !this.#isOneWay && !this.#isControl(this.#questionBytes) && this.#questionBytes >= this.#leastQuestionBytes();
+      !this.#isOneWay &&
+      !this.#isSubscriber &&
+      !this.#isControl(this.#questionBytes) &&
+      this.#questionBytes >= this.#leastQuestionBytes();
     if (call !== undefined && side === "client" && hasWaited && isQuestion)
       this.#conversation.end(call, "aborted", "timeout");
     this.#dropOpen();

@@ -18,7 +18,7 @@ export function emptyRequest(): WebRequest {
 }
 
 export function isCheckAgent(userAgent: string): boolean {
-  return userAgent === CHECK_USER_AGENT;
+  return userAgent.startsWith(CHECK_USER_AGENT);
 }
 
 /** Returns undefined if there is no room for the call. */
@@ -42,9 +42,11 @@ export function beginRequest(
   return conversation.begin(call);
 }
 
-/** The answer to such a request lasts for as long as the client wants to get events. */
+/** An answer of this type lasts for as long as the client wants to get events. */
+export const EVENT_STREAM = "text/event-stream";
+
 export function isEventStream(contentType: string): boolean {
-  return contentType.startsWith("text/event-stream");
+  return contentType.startsWith(EVENT_STREAM);
 }
 
 const STATUSES = Array.from({ length: 500 }, (_, index) => String(100 + index));

@@ -10,6 +10,7 @@ import { namedShape } from "./shape-cache.ts";
 export const LONGEST_SHAPE = 2_048;
 /** Statements of an ORM differ in their conditions, which follow a long list of columns. */
 const KEPT_END_LENGTH = 800;
+const MOST_STATEMENTS = 32;
 const ELLIPSIS = "…";
 
 /** A text that begins with any other word is not SQL, and may be a password that was typed in the wrong place. */
@@ -28,7 +29,7 @@ const ROW = String.raw`(?:ROW ?)?\((?:[^()]|\((?:[^()]|\([^()]*\))*\))*\)`;
 const pattern = (source: string, flags = ""): RegExp => new RegExp(source, `iu${flags}`);
 
 /** The rules apply to each statement, in this order. */
-const FOLDS: readonly (readonly [RegExp, string])[] = [
+const FOLDS: readonly (readonly [rule: RegExp, replacement: string, onlyIn?: RegExp])[] = [
   [/(?<!\b(?:IS|NOT) |[\w."`])(?:TRUE|FALSE|NULL)(?![\w"`])/gi, "?"],
   [/(?<=(?:[(,=<>[*/]|\b(?:SELECT|AND|THEN|ELSE|BETWEEN|LIMIT)) ?)[-+] ?\?/gi, "?"],
   [/\?(?: \?)+/g, "?"],
@@ -45,8 +46,8 @@ const FOLDS: readonly (readonly [RegExp, string])[] = [
   [/^((?:PREPARE|EXECUTE) ["`]?[a-z_]*)\d[\w?]*/i, "$1?"],
   // These values need no quotes.
   [pattern(String.raw`^(SET (?:SESSION |LOCAL |GLOBAL )?[\w.@"\x60?]+(?: ?:?= ?| TO ))[^=]*$`), "$1?"],
-  [pattern(String.raw`(?<=^(?:SET |ALTER (?:SYSTEM|ROLE|USER|DATABASE) ).{0,200}(?:= ?| TO ))${NAME}`, "g"), "?"],
-  [pattern(String.raw`(?<=^(?:CREATE|ALTER) (?:ROLE|USER) .{0,200}\bPASSWORD )(?!EXPIRE\b)[^ ]+`, "g"), "?"],
+  [pattern(String.raw`(= ?| TO )${NAME}`, "g"), "$1?", /^(?:SET|ALTER (?:SYSTEM|ROLE|USER|DATABASE)) /i],
+  [/\b(PASSWORD )(?!EXPIRE\b)[^ ]+/gi, "$1?", /^(?:CREATE|ALTER) (?:ROLE|USER) /i],
   [/\b(IDENTIFIED BY (?:PASSWORD )?)[^ ]+/gi, "$1?"],
 ];
 
@@ -69,9 +70,9 @@ export function foldSql(scrubbed: string, dialect: SqlDialect): CallShape {
   let isDropped = unclear !== -1;
   const understood = isDropped ? withoutLastWord(whole.slice(0, unclear), whole[unclear] === DROPPED) : whole;
   const statements: string[] = [];
-  for (const statement of understood.split(";").map((each) => each.trim())) {
-    if (statement === "") continue;
-    if (!isSqlVerb(verbOf(statement))) {
+  const pieces = understood.split(";").map((each) => each.trim());
+  for (const [index, statement] of pieces.filter((each, at) => each !== "" && each !== pieces[at - 1]).entries()) {
+    if (index === MOST_STATEMENTS || !isSqlVerb(verbOf(statement))) {
       isDropped = true;
       break;
     }
@@ -108,7 +109,8 @@ function foldStatement(statement: string): string {
   let text = statement.replaceAll(/[\p{L}\p{M}\d_$]{4,}/gu, (name) =>
     /^[a-z_]{1,7}$/i.test(name) ? name : maskName(name),
   );
-  for (const [rule, replacement] of FOLDS) text = text.replace(rule, replacement);
+  for (const [rule, replacement, onlyIn] of FOLDS)
+    if (onlyIn?.test(text) !== false) text = text.replace(rule, replacement);
   return text;
 }
 

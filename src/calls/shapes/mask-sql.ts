@@ -7,6 +7,8 @@ import { foldSql } from "./fold-sql.ts";
 import { type Backslashes, scrubSql, type SqlDialect, type SqlSyntax } from "./scrub-sql.ts";
 import type { ShapeCache } from "./shape-cache.ts";
 
+const NUMBERED = /^.(?:(?:RELEASE |ROLLBACK TO )?SAVEPOINT|DEALLOCATE) ["`]?\w+["`]?$/;
+
 /** @param options.isCut says that the server may have cut the text, as `pg_stat_activity` does */
 export function maskSql(text: string, dialect: SqlDialect, options: { readonly isCut?: boolean } = {}): CallShape {
   const bytes = Buffer.from(text);
@@ -30,7 +32,11 @@ export class SqlMasker implements SqlSyntax {
   shapeOf(bytes: Buffer, start: number, end: number, isCut: boolean): CallShape {
     this.trace = undefined;
     const scrubbed = scrubSql(bytes, start, end, this, isCut, this.#readComment);
-    return this.#shapes.find(scrubbed) ?? this.#shapes.add(scrubbed, foldSql(scrubbed, this.dialect));
+    const known = this.#shapes.find(scrubbed);
+    if (known !== undefined) return known;
+    // Each savepoint has a new name, which would be folded each time, and would push other shapes out of the cache.
+    const key = NUMBERED.test(scrubbed) ? scrubbed.replaceAll(/\d[\da-f]*/g, "0") : scrubbed;
+    return this.#shapes.find(key) ?? this.#shapes.add(key, foldSql(key, this.dialect));
   }
 
   readonly #readComment = (bytes: Buffer, start: number, end: number): void => {

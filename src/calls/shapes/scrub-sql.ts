@@ -64,8 +64,8 @@ export function scrubSql(
   let beforeStrings = -1;
   output[length++] = syntax.dialect.charCodeAt(0);
   for (let at = start; at < end;) {
-    const byte = uint8(bytes, at);
-    const following = at + 1 < end ? uint8(bytes, at + 1) : 0;
+    const byte = bytes[at] ?? 0;
+    const following = at + 1 < end ? (bytes[at + 1] ?? 0) : 0;
     let next = at + 1;
     let written = byte;
     if (isDigit(byte) || (byte === DOT && isDigit(following) && isWordByte[uint8(output, length - 1)] === 0)) {
@@ -76,7 +76,8 @@ export function scrubSql(
       written = PLACEHOLDER;
     } else if (isWordByte[byte] === 1) {
       const wordStart = length;
-      for (next = at; next < end && isWordByte[uint8(bytes, next)] === 1; next++) output[length++] = uint8(bytes, next);
+      next = copyWord(bytes, at, end, length);
+      length += next - at;
       // The prefix of a string, as in E'…' or _binary'…', belongs to the string.
       if (next < end && bytes[next] === QUOTE && (next - at === 1 || byte === UNDERSCORE)) length = wordStart;
       at = next;
@@ -91,12 +92,16 @@ export function scrubSql(
       );
       written = PLACEHOLDER;
     } else if (byte === (isMysql ? BACKTICK : DOUBLE_QUOTE)) {
-      next = endOfString(bytes, at, end, "literal");
-      written = PLACEHOLDER;
-      if (next > 0 && isPlainName(bytes, at + 1, next - 1)) {
-        while (at < next) output[length++] = uint8(bytes, at++);
+      // A name in quotes is kept only if it is one word.
+      next = copyWord(bytes, at + 1, end, length + 1) + 1;
+      if (next > at + 2 && next <= end && bytes[next - 1] === byte && (next === end || bytes[next] !== byte)) {
+        output[length] = output[length + next - at - 1] = byte;
+        length += next - at;
+        at = next;
         continue;
       }
+      next = endOfString(bytes, at, end, "literal");
+      written = PLACEHOLDER;
     } else if (byte === SLASH && following === STAR) {
       next = endOfBlockComment(bytes, at, end, isMysql);
       if (next > 0) onComment?.(bytes, at, next);
@@ -172,9 +177,15 @@ function endOfDollarQuote(bytes: Buffer, start: number, end: number): number {
   return UNCLOSED;
 }
 
-function isPlainName(bytes: Buffer, start: number, end: number): boolean {
-  for (let at = start; at < end; at++) if (isWordByte[uint8(bytes, at)] === 0) return false;
-  return end > start;
+/** Returns the end of the word. */
+function copyWord(bytes: Buffer, start: number, end: number, position: number): number {
+  let at = start;
+  for (; at < end; at++) {
+    const byte = bytes[at] ?? 0;
+    if (isWordByte[byte] === 0) break;
+    output[position + at - start] = byte;
+  }
+  return at;
 }
 
 /** PostgreSQL nests comments. MySQL executes those that begin with `!` or `M!`, so a string can hide their end. */

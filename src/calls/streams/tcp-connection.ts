@@ -82,12 +82,16 @@ export class TcpConnection {
 
   /** Returns undefined if the segment belongs to another connection. */
   isFromClient({ endpoints }: Segment): boolean | undefined {
-    let [isForward, isBackward] = [true, true];
-    for (let word = 0; word < 2 * ENDPOINT_WORDS; word++) {
-      isForward &&= endpoints[word] === this.#endpoints[word];
-      isBackward &&= endpoints[word] === this.#endpoints[(word + ENDPOINT_WORDS) % (2 * ENDPOINT_WORDS)];
-    }
-    return isForward || (isBackward ? false : undefined);
+    if (this.#has(endpoints, 0, ENDPOINT_WORDS)) return true;
+    return this.#has(endpoints, ENDPOINT_WORDS, 0) ? false : undefined;
+  }
+
+  #has(endpoints: Int32Array, client: number, server: number): boolean {
+    const own = this.#endpoints;
+    for (let word = ENDPOINT_WORDS - 1; word >= 0; word--)
+      if (endpoints[client + word] !== own[word] || endpoints[server + word] !== own[ENDPOINT_WORDS + word])
+        return false;
+    return true;
   }
 
   /** Returns whether the segment opens another connection between the same ports. */

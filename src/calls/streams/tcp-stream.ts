@@ -71,9 +71,7 @@ export class TcpStream {
   /** The receiver has all bytes before this number. */
   acknowledge(sequence: number, receiver: TcpStream): void {
     this.startAt(sequence);
-    // A FIN takes one number. If it was not captured, a gap of one byte would spoil the last answer.
-    const missingBytes = (sequence - this.#next) | 0;
-    if (this.isFinished || missingBytes < (this.#held === undefined ? 2 : 1)) return;
+    if (this.isFinished || ((sequence - this.#next) | 0) <= 0) return;
     // What the receiver has sent before must be read first. Otherwise, a request would get the answer to the next one.
     receiver.flush();
     this.#skipTo(sequence);
