@@ -187,6 +187,8 @@ struct user {
 
 // Becomes `USER` or `USER:GROUP`, by name or number, and gives it the standard descriptors. Fails the process otherwise.
 struct user become_user(const char *text);
+// Only looks the user up, in these two lists.
+struct user find_account(const char *users_path, const char *groups_path, const char *text);
 
 // --- commands.c
 
@@ -240,6 +242,7 @@ extern int kernel_log;
 void open_kernel_log(void);
 // Answers if there is a notice.
 bool answer_notice(uint32_t stream);
+void send_event(const char *const *words);
 
 // --- files.c
 
@@ -255,25 +258,34 @@ void connect_to_port(uint32_t stream, char **words);
 // Replaces the guest's own line in this /etc/hosts. An empty address stays as it was. The domain may be empty, and
 // applies only to a name without dots.
 bool write_own_name(int file, const char *name, const char *address, const char *domain);
+// Does that with the guest's present name, and the address and domain in /run/address.
+bool refresh_own_name(const char *path);
 
 // --- mounts.c
 
 void report_figures(uint32_t stream, char **words);
 void measure_disks(uint32_t stream, char **words);
 void freeze_file_systems(uint32_t stream, char **words);
-// If it fails, it writes the reason to the standard error.
-bool grow_file_system(const char *directory, const char *device);
+// Returns NULL, or the reason of its failure.
+const char *grow_file_system(const char *directory, const char *device);
+// The kernel's lists of mounts have a space as \040.
+char *unescape(char *text);
 
-// --- attributes.c
+// --- steps.c
 
-// The files must exist in both places. If it fails, it writes the reason to the standard error.
-bool copy_attributes(const char *from, const char *to, bool is_recursive);
+#define ROOT_DISK "/root-disk"
+
+// Each word ends with a zero byte. A step is the number of its words, and these. After a failure, the process writes the
+// reason to its standard error, and ends.
+void perform_steps(char *text, size_t length);
 
 // --- renewal.c
 
 void freeze_programs(uint32_t stream, char **words);
 void thaw_programs(uint32_t stream, char **words);
 void renew_identity(uint32_t stream, char **words);
+struct sockaddr;
+bool parse_address(const char *text, struct sockaddr *address);
 
 #define BOOT_ID "/proc/sys/kernel/random/boot_id"
 #define DEFAULT_PATH "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"

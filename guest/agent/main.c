@@ -4,24 +4,21 @@
 //
 // Guests need more things that their shell cannot do:
 //
-//   blixard-agent grow DIRECTORY DEVICE   grows the ext4 file system that is mounted there to the size of its device
-//   blixard-agent attributes FROM TO [all]
-//                                         copies the extended attributes of a file, with `all` also of those below it
+//   blixard-agent steps                   carries out the steps on its standard input; see steps.h
 //   blixard-agent supervise FOLDER GROUP STOP_SIGNAL COMMAND…
 //                                         runs the command as process 1 in new namespaces, and records how it has ended
 //   blixard-agent enter STATE NAME DIRECTORY USER NAME=VALUE… COMMAND…
 //                                         becomes the program with this name, or runs a command beside it
 //   blixard-agent init COMMAND…           stays in front of the command, as process 1
 //   blixard-agent relay PREFIX            copies the output of a program to the log
-//   blixard-agent name FILE NAME ADDRESS DOMAIN
-//                                         writes the guest's own line of /etc/hosts, as it does in a clone
+//   blixard-agent name FILE               writes the guest's own line of /etc/hosts, as it does in a clone
 
 #include "agent.h"
 
 #include <signal.h>
 #include <sys/signalfd.h>
 
-enum { USAGE = 2 };
+enum { USAGE = 2, MAXIMUM_STEPS_BYTES = 64 * 1024 * 1024 };
 
 struct settings settings = {"", "", "", "", "", "", ""};
 
@@ -82,16 +79,14 @@ static _Noreturn void enter(char **words) {
 int dispatch(long count, char **arguments, char **environment) {
   const char *verb = count < 2 ? "" : arguments[1];
   if (equal(verb, "serve") && parse_settings(arguments + 2)) return serve();
-  if (equal(verb, "grow") && count == 4) return !grow_file_system(arguments[2], arguments[3]);
-  if (equal(verb, "attributes") && (count == 4 || count == 5))
-    return !copy_attributes(arguments[2], arguments[3], count == 5);
   if (equal(verb, "supervise") && count >= 6)
     return !supervise(arguments[2], arguments[3], arguments[4], arguments + 5, environment);
   if (equal(verb, "enter") && count >= 7) enter(arguments + 2);
   if (equal(verb, "init") && count >= 3) become_init(arguments + 2, environment);
   if (equal(verb, "relay") && count == 3) return relay_output(arguments[2]), 0;
-  if (equal(verb, "name") && count == 6)
-    return !write_own_name(open_file(arguments[2], O_RDWR), arguments[3], arguments[4], arguments[5]);
+  if (equal(verb, "name") && count == 3) return !refresh_own_name(arguments[2]);
+  char *steps = equal(verb, "steps") ? allocate(MAXIMUM_STEPS_BYTES + 1) : NULL;
+  if (steps != NULL) return perform_steps(steps, read_fully(0, steps, MAXIMUM_STEPS_BYTES)), 0;
   static const char usage[] = "This is the guest agent of Blixard. The guest starts it when it boots.\n";
   write_fully(2, usage, sizeof usage - 1);
   return USAGE;

@@ -17,8 +17,7 @@ struct mount {
   const char *device, *path, *type;
 };
 
-// The kernel writes a space as \040.
-static char *unescape(char *text) {
+char *unescape(char *text) {
   char *to = text;
   for (const char *from = text; *from != 0; from++) {
     bool is_escape = from[0] == '\\' && from[1] != 0 && from[2] != 0 && from[3] != 0;
@@ -29,8 +28,9 @@ static char *unescape(char *text) {
   return text;
 }
 
-// The first mount of each device that can be written. The texts are valid until the next call.
-static size_t list_mounts(struct mount mounts[static MAXIMUM_MOUNTS]) {
+// The first mount of each device that can be written. With a program's root, they are those that it sees, with its paths.
+// The texts are valid until the next call.
+static size_t list_mounts(struct mount mounts[static MAXIMUM_MOUNTS], const char *root) {
   static char table[128 * 1024];
   size_t count = 0;
   read_text("/proc/self/mounts", table, sizeof table);
@@ -41,7 +41,9 @@ static size_t list_mounts(struct mount mounts[static MAXIMUM_MOUNTS]) {
     mount->path = unescape(split(&fields, ' '));
     mount->type = split(&fields, ' ');
     // A program serves a FUSE file system, and may never answer.
-    if (!after(mount->device, "/dev/") || after(mount->type, "fuse") || !after(split(&fields, ' '), "rw")) continue;
+    if (!after(mount->device, "/dev/") || after(mount->type, "fuse")) continue;
+    if (*root != 0) mount->path = equal(mount->path, ROOT_DISK) ? "/" : after(mount->path, root);
+    if (*root != 0 ? mount->path == NULL : !after(split(&fields, ' '), "rw")) continue;
     size_t first = 0;
     while (!equal(mounts[first].device, mount->device)) first++;
     if (first == count) count++;
@@ -61,14 +63,15 @@ void report_figures(uint32_t stream, char **) {
   size_t length = pack(payload, MAXIMUM_DATA, WORDS("done", time.text, load, memory, network));
 
   struct mount mounts[MAXIMUM_MOUNTS];
-  size_t count = list_mounts(mounts), reported = 0;
+  size_t count = list_mounts(mounts, settings.root), reported = 0;
   char inodes[MAXIMUM_REPORTED * 2 * sizeof(struct digits) + 1] = "";
   for (struct mount *mount = mounts; mount < mounts + count && reported < MAXIMUM_REPORTED; mount++) {
     struct statfs space;
-    const char *path = after(mount->path, settings.root);
-    if (path == NULL || length_of(path) > MAXIMUM_REPORTED_PATH || sys(statfs, mount->path, &space) != 0) continue;
+    char path[PATH_MAX];
+    const char *place = equal(mount->path, "/") && *settings.root != 0 ? ROOT_DISK : JOIN(path, settings.root, mount->path);
+    if (length_of(mount->path) > MAXIMUM_REPORTED_PATH || sys(statfs, place, &space) != 0) continue;
     length += pack(payload + length, MAXIMUM_DATA - length,
-                   WORDS(mount->device, *path == 0 ? "/" : path, mount->type,
+                   WORDS(mount->device, mount->path, mount->type,
                          decimal(space.f_blocks * space.f_frsize).text, decimal(space.f_bfree * space.f_frsize).text,
                          decimal(space.f_bavail * space.f_frsize).text));
     size_t known = length_of(inodes);
@@ -86,7 +89,7 @@ void measure_disks(uint32_t stream, char **) {
   char *payload = next_payload();
   size_t length = pack(payload, MAXIMUM_DATA, WORDS("done"));
   struct mount mounts[MAXIMUM_MOUNTS];
-  size_t count = list_mounts(mounts);
+  size_t count = list_mounts(mounts, "");
   for (struct mount *mount = mounts; mount < mounts + count; mount++) {
     char path[PATH_MAX], page[64];
     struct statfs space;
@@ -113,7 +116,7 @@ void freeze_file_systems(uint32_t stream, char **words) {
   size_t frozen_count = 0;
   long result = 0;
   // The last first, because it may be in a file on an earlier one.
-  for (size_t left = list_mounts(mounts); left > 0 && result == 0; left--) {
+  for (size_t left = list_mounts(mounts, ""); left > 0 && result == 0; left--) {
     int file = open_file(mounts[left - 1].path, O_RDONLY);
     result = file < 0 ? file : sys(ioctl, file, FIFREEZE);
     if (result == 0) frozen[frozen_count++] = file;
@@ -147,10 +150,12 @@ static long grow(int directory, int device) {
   return count <= read_block_count(device) ? 0 : sys(ioctl, directory, EXT4_IOC_RESIZE_FS, &count);
 }
 
-bool grow_file_system(const char *directory, const char *device) {
-  long result = grow(open_file(directory, O_RDONLY), open_file(device, O_RDONLY));
-  if (result == -EPERM) complain(WORDS("it has errors, which e2fsck must repair\n"));
-  else if (result == -EROFS) complain(WORDS("it is read-only\n"));
-  else if (result != 0) complain(WORDS("the kernel reports error ", decimal(-result).text, ", and dmesg may say why\n"));
-  return result == 0;
+const char *grow_file_system(const char *directory, const char *device) {
+  static char other[64];
+  int folder = open_file(directory, O_RDONLY), disk = open_file(device, O_RDONLY);
+  long result = grow(folder, disk);
+  close_file(&folder), close_file(&disk);
+  if (result == -EPERM) return "it has errors, which e2fsck must repair";
+  if (result == -EROFS) return "it is read-only";
+  return result == 0 ? NULL : JOIN(other, "the kernel reports error ", decimal(-result).text, ", and dmesg may say why");
 }

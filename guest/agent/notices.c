@@ -26,3 +26,8 @@ bool answer_notice(uint32_t stream) {
   }
   return false;
 }
+
+void send_event(const char *const *words) {
+  char line[256];
+  write_text("/dev/kmsg", JOIN(line, "<6>blixard: ", words[0], " ", words[1], "\n"));
+}

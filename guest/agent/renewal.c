@@ -211,7 +211,7 @@ static bool set_mac_address(const char *text) {
   return sys(ioctl, files.socket, SIOCSIFHWADDR, &interface) == 0;
 }
 
-static bool parse_address(const char *text, struct sockaddr *address) {
+bool parse_address(const char *text, struct sockaddr *address) {
   char numbers[16], *rest = JOIN(numbers, text);
   *address = (struct sockaddr){.sa_family = AF_INET};
   for (int index = 0; index < 4; index++) {

@@ -6,6 +6,8 @@
 
 enum { MAXIMUM_LIST_BYTES = 8 * 1024 * 1024, MAXIMUM_GROUPS = 256, LAST_ID = UINT32_MAX - 1L };
 
+static const char *users_path = "/etc/passwd", *groups_path = "/etc/group";
+
 // A missing file is an empty list.
 static char *load(const char *path) {
   char *text = allocate(MAXIMUM_LIST_BYTES);
@@ -18,7 +20,7 @@ static char *load(const char *path) {
 static struct user find_user(const char *wanted) {
   long number = -1;
   bool is_number = parse_number(wanted, LAST_ID, &number);
-  for (char *lines = load("/etc/passwd"); lines != NULL;) {
+  for (char *lines = load(users_path); lines != NULL;) {
     char *fields = split(&lines, '\n');
     struct user user = {.name = split(&fields, ':')};
     split(&fields, ':');
@@ -44,7 +46,7 @@ static bool is_member(char *members, const char *name) {
 static size_t find_groups(struct user *user, const char *wanted, uint32_t groups[static MAXIMUM_GROUPS]) {
   bool is_found = *wanted == 0 || parse_number(wanted, LAST_ID, &user->group);
   size_t count = 1;
-  for (char *lines = load("/etc/group"); lines != NULL;) {
+  for (char *lines = load(groups_path); lines != NULL;) {
     char *fields = split(&lines, '\n'), *name = split(&fields, ':');
     long id;
     split(&fields, ':');
@@ -63,6 +65,14 @@ static size_t find_groups(struct user *user, const char *wanted, uint32_t groups
 static bool is_null_device(int file) {
   struct stat status;
   return sys(fstat, file, &status) == 0 && S_ISCHR(status.st_mode) && status.st_rdev == (1 << 8 | 3);
+}
+
+struct user find_account(const char *users, const char *groups, const char *text) {
+  char names[256], *rest = JOIN(names, text);
+  users_path = users, groups_path = groups;
+  struct user user = find_user(split(&rest, ':'));
+  find_groups(&user, split(&rest, ':'), (uint32_t[MAXIMUM_GROUPS]){0});
+  return user;
 }
 
 struct user become_user(const char *text) {

@@ -140,7 +140,7 @@ const itemsOfField: Partial<Record<VmFieldName, (vm: GivenVm) => readonly (reado
   environment: ({ environment = [] }) => environment.map((text) => [keyOfPair(text), text]),
   secrets: ({ secrets = {} }) => Object.entries(secrets),
   files: ({ files = [] }) => files.map((mount) => [mount.path, mount]),
-  volumes: ({ volumes = [] }) => volumes.map((text) => [splitVolume(text).name, text]),
+  volumes: ({ volumes = [] }) => [...Map.groupBy(volumes, (text) => splitVolume(text).name)],
   programs: ({ programs = [] }) => programs.map((program) => [program.name, program]),
   disks: ({ disks = [] }) => disks.map((disk) => [disk.name, disk]),
 };
@@ -160,7 +160,7 @@ export function mergeVmSettings(current: Message, changes: Message | undefined, 
     const itemsOf = itemsOfField[name];
     if (isReset || itemsOf === undefined) return [name, isReset || name in given ? given[name] : before[name]];
     const items = new Map([...itemsOf(before).filter(([key]) => !unused.delete(`${path}.${key}`)), ...itemsOf(given)]);
-    return [name, name === "secrets" ? Object.fromEntries(items) : [...items.values()]];
+    return [name, name === "secrets" ? Object.fromEntries(items) : [...items.values()].flat()];
   });
   const [unknown] = unused;
   const after = withoutItemsOfRemoved(before, Object.fromEntries(merged) as GivenVm);

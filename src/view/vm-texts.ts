@@ -21,7 +21,7 @@ import type { VmNetwork } from "#model/vm/vm-network.ts";
 import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
 import { backupsText } from "./backup-texts.ts";
 import { enumText } from "./enum-text.ts";
-import type { VmDisk } from "#model/vm/vm-disk.ts";
+import { describeMounts, type VmDisk } from "#model/vm/vm-disk.ts";
 import { labelsText } from "./labels-text.ts";
 import { objectPath } from "./paths.ts";
 import type { Property } from "./property.ts";
@@ -318,9 +318,9 @@ export function volumeStateText({ state }: VmVolume): string {
 }
 
 function volumeText(volume: VmVolume): string {
-  const { name, sizeBytes, path, state } = volume;
+  const { name, sizeBytes, path, mounts, state } = volume;
   const progress = state === "attached" ? "" : `(${volumeStateText(volume)})`;
-  return joined(name, approximateSize(sizeBytes), path && `at ${path}`, progress);
+  return joined(name, approximateSize(sizeBytes), path && describeMounts({ path: mounts || path }), progress);
 }
 
 function diskText({ name, sizeBytes, kind, path = "" }: VmDisk): string {

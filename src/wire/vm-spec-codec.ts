@@ -203,13 +203,13 @@ function toWord(localName: string): string {
 /** The model validates the kinds of a request. */
 function mountFromMessage(message: FileMountMessage) {
   const entries = message.entries.map((entry) => {
-    const { name, kind, mode, content, checksum, sizeBytes } = entry;
+    const { name, kind, mode, content, checksum, sizeBytes, owner } = entry;
     const described = (checksum !== "" || sizeBytes !== 0n) && { checksum, sizeBytes: Number(sizeBytes) };
-    return keepUnknown({ name, kind, mode, content: base64Encode(content), ...described }, entry);
+    return keepUnknown({ name, kind, mode, content: base64Encode(content), ...described, ...(owner && { owner }) }, entry);
   });
-  const { path, readOnly, archive: stored } = message;
+  const { path, readOnly, archive: stored, sender } = message;
   const archive = stored && keepUnknown({ digest: stored.digest, sizeBytes: Number(stored.sizeBytes) }, stored);
-  return keepUnknown({ path, readOnly, entries, ...(archive && { archive }) }, message);
+  return keepUnknown({ path, readOnly, entries, ...(archive && { archive }), ...(sender && { sender }) }, message);
 }
 
 function mountToMessage(mount: FileMount): FileMountMessage {

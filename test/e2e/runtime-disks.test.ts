@@ -22,6 +22,7 @@ import {
   testImage,
 } from "#test/support/qemu-scene.ts";
 import { aUefiDisk } from "#test/support/uefi-disk.ts";
+import { parseVmSpec } from "#model/vm/vm-spec.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
 const MEBIBYTE = 1024 * 1024;
@@ -34,7 +35,7 @@ const ownDisk = (name: string, slot: number): VolumeDisk => ({
 async function add({ volumes }: Runtime, vmId: string, disk: VolumeDisk): Promise<void> {
   await volumes.stage(vmId, disk);
   await volumes.plug(vmId, disk);
-  await volumes.mount(vmId, disk);
+  await volumes.mount(vmId, disk, parseVmSpec({ image: "demo" }));
 }
 
 describe("a guest's disks", () => {
@@ -156,7 +157,7 @@ describe("a guest's disks", () => {
     const data = ownDisk("data", 0);
     const request = launchRequest(bare, { disks: [data], onNodeLoss: "hold" });
     const source = await boot(runtime, request);
-    await runtime.volumes.unmount(source.vmId, data);
+    await runtime.volumes.unmount(source.vmId, data, request.spec);
     await runtime.volumes.unplug(source.vmId, data);
     const spec = { ...request.spec, disks: [] };
     const template = await saveTemplate(scene, runtime, source.vmId, { image: bare, spec });

@@ -55,11 +55,11 @@ function hasChanged({ source }: FileMount, cause?: unknown): BlixardError {
   });
 }
 
-export async function* archiveMessagesOf({ source = "", archive, entries: [whole] }: FileMount, operationId: string) {
+export async function* archiveMessagesOf({ source = "", archive, sender, entries: [whole] }: FileMount, operationId: string) {
   if (archive === undefined || whole === undefined) return;
   const files = [{ role: ImageFileRole.FILES, sizeBytes: BigInt(archive.sizeBytes) }];
   yield { message: { case: "header", value: { files, operationId } } } as const;
-  for await (const value of inEqualPieces(packArchive(source, whole)))
+  for await (const value of inEqualPieces(packArchive(source, whole, sender)))
     yield { message: { case: "data", value } } as const;
 }
 

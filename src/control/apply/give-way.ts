@@ -5,7 +5,7 @@ import { refuseBusyVolumes } from "#disks/volumes/busy-volumes.ts";
 import { claimOfVolume } from "#kinds/declared/vm-links.ts";
 import { statusOfVolume, volumeKind } from "#kinds/declared/volume.ts";
 import type { Vm, VmIntent, VmSpec } from "#model/vm/vm.ts";
-import { splitVolume } from "#model/vm/vm-disk.ts";
+import { describeMounts, isMountedAlike, joinVolume, mountsOfDisk, namedVolumes, splitVolume } from "#model/vm/vm-disk.ts";
 import { isStopped, isSuspended, wantedSettings } from "#model/vm/vm-intent.ts";
 import { differingFields } from "#model/vm/vm-update.ts";
 import { hasArrived, volumesOf } from "#disks/rules/vm-volumes.ts";
@@ -26,11 +26,10 @@ export function hasGuest(vm: Vm): boolean {
 export function findOwnNeeds(vm: Vm, next: VmIntent, mayRestart: boolean): readonly Need[] {
   const again = volumesOf(vm)
     .filter(hasArrived)
-    .flatMap(({ name, path, volume }) => {
+    .flatMap(({ name, volume, ...had }) => {
       const wanted = next.volumes?.find(({ id }) => id === volume.id);
-      if (wanted === undefined || (wanted.path === path && volume.state !== "released")) return [];
-      const place = wanted.path === undefined ? "without a path" : `at ${wanted.path}`;
-      return { ...claimOfVolume(next.project, name), description: `volume ${name} ${place}` };
+      if (wanted === undefined || (isMountedAlike(wanted, had) && volume.state !== "released")) return [];
+      return { ...claimOfVolume(next.project, name), description: `volume ${name} ${describeMounts(wanted)}` };
     });
   if (mustStopForCopy(vm, next)) return [{ description: "a second copy of its disks" }, ...again];
   // As in Docker, a service starts again with other mounts. Its program would hold the folder open, or never look again.
@@ -123,7 +122,10 @@ export function preemptionsOfVm(
 
 /** Returns the settings without all that the next ones lack. They need no claim, no quota and no right of their own. */
 function keptSpec(before: VmSpec, next: VmSpec): VmSpec {
-  const volumes = before.volumes.filter((text) => next.volumes.includes(text));
+  // A volume that gets or loses one of its mounts leaves as a whole.
+  const [had, wanted] = [namedVolumes(before.volumes), namedVolumes(next.volumes)];
+  const staying = had.filter((disk) => wanted.some((each) => each.name === disk.name && isMountedAlike(each, disk)));
+  const volumes = staying.flatMap(mountsOfDisk).map(joinVolume);
   const spec = {
     ...before,
     vcpus: Math.min(before.vcpus, next.vcpus),
@@ -133,9 +135,9 @@ function keptSpec(before: VmSpec, next: VmSpec): VmSpec {
   };
   if (!differingFields(before, next).includes("network")) return spec;
   if (before.network.kind !== "user") return { ...spec, readyPort: 0, network: { kind: "none" } };
-  const wanted = publishedPortsOf(next.network);
+  const wantedPorts = publishedPortsOf(next.network);
   const ports = before.network.ports.filter(({ hostAddress, hostPort, protocol }) =>
-    wanted.some((port) => port.hostAddress === hostAddress && port.hostPort === hostPort && port.protocol === protocol),
+    wantedPorts.some((port) => port.hostAddress === hostAddress && port.hostPort === hostPort && port.protocol === protocol),
   );
   return { ...spec, readyPort: 0, network: { ...before.network, ports } };
 }

@@ -22,7 +22,7 @@ import { changedVmFields, findPinnedImage, readGivenVm, templateOf, vmOf } from 
 import { userOf, volumeKind } from "#kinds/declared/volume.ts";
 import { fitToImage } from "#model/image/vm-from-image.ts";
 import type { NetworkService } from "#model/network/network.ts";
-import { splitVolume } from "#model/vm/vm-disk.ts";
+import { namedVolumes } from "#model/vm/vm-disk.ts";
 import { requestFieldName } from "#model/vm/vm-fields.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import { describeFileChanges } from "#model/vm/file-listing.ts";
@@ -65,7 +65,7 @@ export function useImageAndVolumes(planning: Planning, target: DeclaredObject, s
 }
 
 function volumeNamesOf(vm: { readonly volumes: readonly string[] } | undefined): readonly string[] {
-  return vm?.volumes.map((text) => splitVolume(text).name) ?? [];
+  return namedVolumes(vm?.volumes ?? []).map(({ name }) => name);
 }
 
 export function startsGuests(before: ObjectOf | undefined, after: ObjectOf): boolean {
@@ -230,7 +230,7 @@ export function refuseVolumesOfUndeclared(
 ): void {
   const { view, header, appliedFrom, isInApply } = planning;
   if (header.prune || appliedFrom === "") return;
-  for (const { name } of volumes.map(splitVolume)) {
+  for (const { name } of namedVolumes(volumes)) {
     const volume = view.object(volumeKind, project, name);
     const holder = volume && userOf(view, volume)?.vm.intent;
     if (holder?.appliedFrom !== appliedFrom || isInApply({ ...holder, kind: "vm" })) continue;

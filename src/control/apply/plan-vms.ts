@@ -8,6 +8,7 @@ import {
   VmDeclarationSchema,
 } from "#gen/api/blixard/v1/apply_pb.ts";
 import { unlessThrown } from "#base/errors.ts";
+import { requireMountOptions } from "#disks/volumes/mount-options.ts";
 import { refuseBusyVolumes } from "#disks/volumes/busy-volumes.ts";
 import { type ObjectName, pathOf } from "#kinds/kind.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
@@ -59,7 +60,7 @@ import { hideCommands } from "../secret/shown-texts.ts";
 import { changedVariables, sourcesOf } from "./variables.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
 import { findWantedVolume, type GivesWay, withVolumes } from "#disks/volumes/volume-changes.ts";
-import { requireMountableSize, splitVolume } from "#model/vm/vm-disk.ts";
+import { requireMountableSize, namedVolumes } from "#model/vm/vm-disk.ts";
 import { pinPrograms } from "#model/image/program-images.ts";
 import { notesOfPorts } from "./port-notes.ts";
 import { hasNewMarks } from "#model/secret/credential-marks.ts";
@@ -168,9 +169,8 @@ function planCreation(
   requireHostAccess(planning, values);
   const next = { ...settings, id: vmIdOf(pathOf(target)), project: target.project };
   refuseBusyVolumes(planning.view, undefined, next);
-  const volumes = values.volumes
-    .map(splitVolume)
-    .map(({ name, path }) => ({ ...findWantedVolume(planning.planned, next, name, givesWayIn(planning)), path }));
+  requireMountOptions(planning.view, undefined, values);
+  const volumes = namedVolumes(values.volumes).map((mounted) => ({ ...findWantedVolume(planning.planned, next, mounted.name, givesWayIn(planning)), ...mounted }));
   for (const volume of volumes) requireMountableSize("volume", volume);
   const { template, stopped } = declared;
   const vm = {
@@ -226,6 +226,7 @@ function planChange(planning: VmPlanning, target: DeclaredObject, vm: Vm, wanted
     requireHostAccess(planning, values, before.spec);
     requireSamePolicies(planned, planning.principal, intent, values.labels);
     refuseBusyVolumes(view, intent, asked);
+    requireMountOptions(view, wantedSettings(intent).spec, asked.spec);
     checkVmUpdate(vm, { ...wanted, replaceRootDisk: header.replaceRootDisk, timeMs }, () => settings);
   }
   const attached = step === undefined ? asked : withVolumes(planned, intent, asked, givesWay);

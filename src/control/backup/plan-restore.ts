@@ -25,7 +25,7 @@ import { invalid, parseImageName, parseObjectName } from "#model/names.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import { inProject, projectOption, SHARED } from "#model/project.ts";
 import { usageOfVm } from "#model/quota.ts";
-import { isDiskName, splitVolume } from "#model/vm/vm-disk.ts";
+import { isDiskName, joinVolume, splitVolume } from "#model/vm/vm-disk.ts";
 import type { VmSpecValues } from "#model/vm/vm-fields.ts";
 import type { VmNetworkInput } from "#model/vm/vm-network.ts";
 import { decideVmSpec, type VmSpecInput } from "#model/vm/vm-spec.ts";
@@ -131,8 +131,8 @@ export function planSpec(job: RestoreJob, settings: Settings, ...images: readonl
   if (lacking !== undefined)
     throw new BlixardError("BACKUP_DAMAGED", `backup ${job.backupId} lacks volume ${lacking.name} of its VM`);
   const renameVolume = (text: string): string => {
-    const { name, path } = splitVolume(text);
-    return `${job.restore.volumes[name] ?? name}${path === undefined ? "" : `:${path}`}`;
+    const mount = splitVolume(text);
+    return joinVolume({ ...mount, name: job.restore.volumes[mount.name] ?? mount.name });
   };
   const volumes = stored.volumes.map(renameVolume);
   const programs = stored.programs.map((program) => {

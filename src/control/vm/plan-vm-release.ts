@@ -104,7 +104,8 @@ function beginRelease(vm: Vm, timeMs: number, isNew: boolean): VmRelease {
 /** Volumes change at once, and programs at the next start. The earlier program would then serve without its data. */
 function lacksVolumeOfProgram({ spec }: VmSettings): boolean {
   const mountable = [...spec.disks, ...spec.volumes.map(splitVolume)];
-  return spec.programs.some((program) => ownMountsOf(program, mountable).length < program.volumes.length);
+  const isMissing = (text: string): boolean => ownMountsOf({ volumes: [text] }, mountable).length === 0;
+  return spec.programs.some(({ volumes }) => volumes.some(isMissing));
 }
 
 export function withFailedRelease(intent: VmIntent, failure: Reason, timeMs: number): VmIntent {

@@ -9,7 +9,7 @@ import { continueVolumeFrom } from "../volumes/volume-changes.ts";
 import { dataOf, statusOfVolume, userOf, volumeKind, withData } from "#kinds/declared/volume.ts";
 import { expireWithOwner } from "../rules/disk-set.ts";
 import { renameSecrets, secretNamesOf, type SecretUser } from "#model/secret/vm-secrets.ts";
-import type { WantedVolume } from "#model/vm/vm-disk.ts";
+import { joinVolume, mountsOfDisk, type WantedVolume } from "#model/vm/vm-disk.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { TrashEntry, VolumeEntry } from "#store/cache/trash-content.ts";
@@ -88,8 +88,7 @@ export function planVolumesOfVm(view: StoreView, { volumes: wanted = [], spec }:
 
   for (const volume of wanted) {
     const name = findName(volume);
-    const at = volume.path === undefined ? "" : `:${volume.path}`;
-    (name === undefined ? missing : volumes).push(`${name ?? volume.name}${at}`);
+    (name === undefined ? missing : volumes).push(...mountsOfDisk({ ...volume, name: name ?? volume.name }).map(joinVolume));
   }
   return { volumes: volumes.toSorted(), missing, restored };
 }

@@ -78,7 +78,7 @@ async function followDisk(
     // A guest that does not answer must not keep its disks from being copied.
     isDone = true;
     if (needsMount(vm.life.observed, disk))
-      await unlessAborted(environment.runtime.volumes.mount(assignment.vmId, disk), signal);
+      await unlessAborted(environment.runtime.volumes.mount(assignment.vmId, disk, assignment.spec), signal);
     return undefined;
   } catch (error) {
     vm.stopped.throwIfAborted();
@@ -140,7 +140,7 @@ async function followVolume(
       return vm.copies.change(what, () => volumes.plug(vmId, disk));
     case "leaving":
       if (pluggedBytes !== undefined) {
-        await volumes.unmount(vmId, disk);
+        await volumes.unmount(vmId, disk, assignment.spec);
         await vm.copies.change(what, () => volumes.unplug(vmId, disk));
       }
       return report("unplugged");

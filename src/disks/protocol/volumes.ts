@@ -47,9 +47,9 @@ export interface Volumes extends VolumeFiles {
   /** Takes it from the running machine, which has written everything then. If it has a copy, that must be complete. */
   unplug(vmId: string, disk: VolumeDisk): Promise<void>;
   /** Lets the guest find the disk. With a path, it mounts it, and grows its file system. @throws BlixardError GUEST_* */
-  mount(vmId: string, disk: VmDisk): Promise<void>;
+  mount(vmId: string, disk: VmDisk, spec: VmSpec): Promise<void>;
   /** @throws BlixardError GUEST_REQUEST_FAILED if a program still uses it */
-  unmount(vmId: string, disk: VolumeDisk): Promise<void>;
+  unmount(vmId: string, disk: VolumeDisk, spec: VmSpec): Promise<void>;
   /**
    * Turns the disk, which no machine has, into the volume's new file. Resolves with whether this host has that.
    * The VM loses its saved memory, because others may change the volume before the VM comes back from the trash.

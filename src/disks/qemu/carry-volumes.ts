@@ -9,6 +9,7 @@
  */
 import { BlixardError } from "#base/errors.ts";
 import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
+import { planCarriage } from "#runtime/guest/plan-work.ts";
 import type { OfferingHost } from "#runtime/qemu/machine/launch-host.ts";
 import { baseNode } from "#runtime/qemu/plan/base-node.ts";
 import type { LaunchRequest } from "#runtime/runtime.ts";
@@ -22,10 +23,10 @@ export async function carryVolumes(
   host: OfferingHost,
   signal: AbortSignal,
 ): Promise<void> {
+  const main = request.image.programImages?.get("") ?? request.image;
   const work = {
     vmId: request.vmId,
-    script: "carry-volumes",
-    variables: returns ? ["returns=yes"] : [],
+    steps: planCarriage({ former: former.volumes, next: next.volumes, main: main.config?.volumes ?? [], returns }),
     memoryBytes: request.spec.memoryBytes,
     disks: [former, next].map(nodeOf),
     reads: [former, next].flatMap(({ base }) => [base.path, ...(base.layerPaths ?? [])]),

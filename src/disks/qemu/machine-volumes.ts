@@ -3,6 +3,9 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { pause } from "#base/waiting.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
+import type { VmSpec } from "#model/vm/vm.ts";
+import { hasPlainMounts, planAttach, planDetach } from "#runtime/guest/plan-mounts.ts";
+import { encodeSteps } from "#runtime/guest/root-steps.ts";
 import type { VolumeDisk } from "../rules/vm-volumes.ts";
 import type { GuestChannel } from "#runtime/guest-channel.ts";
 import { diskFileName, OVERLAY_NAME } from "./vm-disks.ts";
@@ -40,6 +43,7 @@ const UNPLUG = { attempts: 100, pauseMs: 50 };
 const GUEST_TIMEOUT_MS = 120_000;
 const MAXIMUM_MESSAGE_LENGTH = 300;
 const NOT_FOUND_EXIT_CODE = 127;
+const UNKNOWN_VERB_EXIT_CODE = 2;
 const NOT_GROWN_EXIT_CODE = 3;
 /** Runs the command after the disk's name, unless the guest uses that disk or a partition. Every guest has these tools. */
 const UNLESS_IN_USE = String.raw`link=/dev/disk/by-id/scsi-0QEMU_QEMU_HARDDISK_$0
@@ -149,33 +153,40 @@ async function whileProgressing(
   await Promise.all([watch(), work(stalled.signal).finally(() => done.abort())]);
 }
 
+interface GuestWithVolumes {
+  readonly guest: GuestChannel;
+  readonly volumes: MachineVolumes;
+}
+
 /**
- * Runs `guest/boot/disks` in the guest. Other guests find disks without a path themselves.
+ * Lets the guest find and mount the disk, or give it up. Other guests find disks without a path themselves.
+ * @param spec is that of the VM, whose programs mount the disk
  * @throws BlixardError GUEST_*, DISK_NOT_GROWN
  */
 export async function tellGuest(
-  { guest, volumes }: { readonly guest: GuestChannel; readonly volumes: MachineVolumes },
+  machine: GuestWithVolumes,
   clock: Clock,
   verb: "add" | "remove",
-  disk: VmDisk,
+  { disk, spec }: { readonly disk: VmDisk; readonly spec: VmSpec },
 ): Promise<void> {
-  const word = guestDiskWord(disk, volumes.slotOf(disk));
+  const { guest, volumes } = machine;
+  const slot = volumes.slotOf(disk);
   const isOptional = disk.path === undefined;
   const guard = isOptional && verb === "remove" ? ["/bin/sh", "-c", UNLESS_IN_USE, disk.name] : [];
-  const command = { argv: [...guard, "/bin/blixard-disks", verb, word], isOutsideContainer: true };
+  const script = [...guard, "/bin/blixard-disks", verb, guestDiskWord(disk, slot)];
+  async function change(signal: AbortSignal): Promise<Outcome> {
+    if (isOptional) return runOutside(guest, script, undefined, signal);
+    const steps = (verb === "add" ? planAttach : planDetach)(spec, disk, slot);
+    const outcome = await runOutside(guest, ["/bin/blixard-agent", "steps"], encodeSteps(steps), signal);
+    if (outcome.code !== UNKNOWN_VERB_EXIT_CODE) return outcome;
+    // Blixard 0.2.0 has booted this guest, so the script mounts the disk.
+    if (verb === "remove" || hasPlainMounts(spec, disk)) return runOutside(guest, script, undefined, signal);
+    return { code: 1, message: "an earlier release has started the guest. It is mounted when you restart the VM" };
+  }
   try {
     const readProgress = () => volumes.writtenBytes(disk);
     await whileProgressing(clock, readProgress, async (signal) => {
-      using program = await guest.run(command, signal);
-      program.stdin.end();
-      program.stdout.resume();
-      let message = "";
-      program.stderr.on(
-        "data",
-        (data: Buffer) => (message = `${message}${data.toString()}`.slice(0, MAXIMUM_MESSAGE_LENGTH)),
-      );
-      const exit = await program.exit;
-      const code = exit.kind === "exited" ? exit.code : 1;
+      const { code, message } = await change(signal);
       if (code === NOT_FOUND_EXIT_CODE) throw new BlixardError("GUEST_AGENT_MISSING", "the guest cannot mount disks");
       const failure = code === NOT_GROWN_EXIT_CODE ? "DISK_NOT_GROWN" : "GUEST_REQUEST_FAILED";
       if (code !== 0) throw new BlixardError(failure, message.trim().replaceAll("\n", "; "));
@@ -189,4 +200,20 @@ export async function tellGuest(
       hint: "Only container images with Blixard's agent mount disks. Attach it without a path, and mount it in the guest.",
     });
   }
+}
+
+interface Outcome {
+  readonly code: number;
+  readonly message: string;
+}
+
+async function runOutside(guest: GuestChannel, argv: readonly string[], input: Buffer | undefined, signal: AbortSignal): Promise<Outcome> {
+  using program = await guest.run({ argv, isOutsideContainer: true }, signal);
+  // A program may end without reading its input. Its exit code then says why.
+  program.stdin.on("error", () => undefined).end(input);
+  program.stdout.resume();
+  let message = "";
+  program.stderr.on("data", (data: Buffer) => (message = `${message}${data.toString()}`.slice(0, MAXIMUM_MESSAGE_LENGTH)));
+  const exit = await program.exit;
+  return { code: exit.kind === "exited" ? exit.code : 1, message };
 }

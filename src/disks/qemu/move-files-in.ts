@@ -4,6 +4,7 @@
  */
 import { rename, rm } from "node:fs/promises";
 import { BlixardError } from "#base/errors.ts";
+import { planUnpacking } from "#runtime/guest/plan-work.ts";
 import type { OfferingHost } from "#runtime/qemu/machine/launch-host.ts";
 import type { StagedArchive } from "../protocol/volumes.ts";
 import type { VolumeDisk } from "../rules/vm-volumes.ts";
@@ -35,7 +36,7 @@ export async function moveFilesIn(
       { driver: "raw", "read-only": true, file: { driver: "file", filename: archivePath } },
       { driver: "qcow2", file: { driver: "file", filename: path }, backing: null },
     ];
-    const work = { vmId, script: "unpack-volume", memoryBytes: MEMORY_BYTES, reads: [archivePath], writes: [path] };
+    const work = { vmId, steps: planUnpacking(), memoryBytes: MEMORY_BYTES, reads: [archivePath], writes: [path] };
     await runWorkGuest({ ...work, disks, refuse: (why) => notUnpacked(disk, why) }, host, signal);
     const place = { dir: directory.guest, user: host.confinement.userOf(vmId) };
     await ensureFile(place, diskFileName(attemptName(disk)), (target) => rename(path, target));

@@ -1,5 +1,6 @@
 /** Volumes with QEMU: their files, the machines that have them, and the guests that mount them. */
 import type { VmDisk } from "#model/vm/vm-disk.ts";
+import type { VmSpec } from "#model/vm/vm.ts";
 import { finishRestoreOf } from "../protocol/change-snapshots.ts";
 import { sendVolume } from "../protocol/catch-up.ts";
 import { openCopySession } from "../protocol/copy-session.ts";
@@ -53,8 +54,8 @@ export function createQemuVolumes(vmsDir: string, parts: () => QemuVolumesParts,
   const machineOf = (vmId: string) => parts().machines.require(vmId);
   // A caller may stop waiting for the guest, and ask again.
   const inOrder = createVmQueues();
-  const tell = (verb: "add" | "remove") => (vmId: string, disk: VmDisk) =>
-    inOrder(vmId, () => tellGuest(machineOf(vmId), parts().host.clock, verb, disk));
+  const tell = (verb: "add" | "remove") => (vmId: string, disk: VmDisk, spec: VmSpec) =>
+    inOrder(vmId, () => tellGuest(machineOf(vmId), parts().host.clock, verb, { disk, spec }));
   return {
     ...createVolumeFiles(vmsDir),
     ...createFileTransfer(vmsDir),

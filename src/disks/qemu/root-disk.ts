@@ -77,6 +77,8 @@ export async function replaceRootDisk(
 export interface RootFiles {
   readonly overlayPath: string;
   readonly base: DiskBase;
+  /** Its image declares these folders with `VOLUME`. */
+  readonly volumes: readonly string[];
 }
 
 export interface VolumeCarriage {
@@ -100,14 +102,14 @@ export async function findVolumeCarriage(
   if (formerId === nextId || spec.rootDisk !== "persistent" || !isContainerImage(image)) return undefined;
   const kept = await listKeptRoots(directory);
   const name = kept.find((each) => each.endsWith(formerId));
-  const formerDisk = name === undefined ? undefined : (await findFormerImage?.(before))?.disk;
+  const { disk: formerDisk, config } = (name === undefined ? undefined : await findFormerImage?.(before)) ?? {};
   if (name === undefined || formerDisk === undefined || image.disk === undefined) return undefined;
   const overlayName = diskFileName(OVERLAY_NAME);
   const ownBase = join(directory.previousRoots, name, basename(directory.base));
   const base = (await exists(ownBase)) ? ({ path: ownBase, format: "raw" } as const) : formerDisk;
   return {
-    former: { overlayPath: join(directory.previousRoots, name, overlayName), base },
-    next: { overlayPath: join(directory.guest, overlayName), base: image.disk },
+    former: { overlayPath: join(directory.previousRoots, name, overlayName), base, volumes: config?.volumes ?? [] },
+    next: { overlayPath: join(directory.guest, overlayName), base: image.disk, volumes: image.config?.volumes ?? [] },
     returns: kept.some((each) => each.endsWith(nextId)),
   };
 }

@@ -1,18 +1,18 @@
 /**
  * The node never reads a file system that a guest or a user has written, so a short-lived guest does such work. It boots
- * the node's runtime with some disks and without a network, and runs a script of `guest/boot/` as its first process.
+ * the node's runtime with some disks and without a network, and carries out steps: see `guest/boot/work-guest`.
  */
+import { gzipSync } from "node:zlib";
 import { runCommand } from "#process/run.ts";
 import { hostFailureOf, messageOf } from "#process/tool-failure.ts";
+import { encodeSteps, type Step } from "#runtime/guest/root-steps.ts";
 import type { OfferingHost } from "#runtime/qemu/machine/launch-host.ts";
 import { planHostDevices } from "#runtime/qemu/plan/qemu-plan.ts";
 
 export interface GuestWork {
   /** It is confined like the guest of this VM. */
   readonly vmId: string;
-  readonly script: string;
-  /** The script gets these as `NAME=VALUE`. */
-  readonly variables?: readonly string[];
+  readonly steps: readonly Step[];
   readonly memoryBytes: number;
   /** These block nodes of QEMU become /dev/vda, /dev/vdb and so on. */
   readonly disks: readonly object[];
@@ -26,7 +26,7 @@ const TIMEOUT_MS = 6 * 3_600_000;
 const REPORT = /^blixard-work: (done|failed|note):? ?(.*?)\r?$/gm;
 const MAXIMUM_REPORT_LENGTH = 300;
 
-/** Resolves with the notes of the script. @throws the result of `refuse`; BlixardError TOOL_MISSING; the signal's reason */
+/** Resolves with the notes of the steps. @throws the result of `refuse`; BlixardError TOOL_MISSING; the signal's reason */
 export async function runWorkGuest(
   work: GuestWork,
   host: OfferingHost,
@@ -44,7 +44,8 @@ export async function runWorkGuest(
     ...["-m", `${work.memoryBytes / 2 ** 20}M`, "-nodefaults", "-no-user-config", "-display", "none"],
     ...["-no-reboot", "-chardev", "stdio,id=serial,signal=off", "-serial", "chardev:serial"],
     ...["-kernel", kernel, "-initrd", initrd],
-    ...["-append", [kernelOptions, `rdinit=/bin/${work.script}`, ...(work.variables ?? [])].join(" ")],
+    ...["-append", [kernelOptions, "rdinit=/bin/work-guest"].join(" ")],
+    ...["-fw_cfg", `name=opt/org.blixard/steps,string=${gzipSync(encodeSteps(work.steps)).toString("base64")}`],
     ...work.disks.flatMap((node, index) => [
       ...["-blockdev", JSON.stringify({ ...node, "node-name": `disk${index}` })],
       ...["-device", `virtio-blk-pci,drive=disk${index},werror=report`],

@@ -3,7 +3,7 @@ import { BlixardError } from "#base/errors.ts";
 import { hasSameContent } from "#base/same-content.ts";
 import { mayStartElsewhere } from "./disk-copy.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
-import { MAXIMUM_DISKS } from "#model/vm/vm-disk.ts";
+import { describeMounts, isMountedAlike, MAXIMUM_DISKS } from "#model/vm/vm-disk.ts";
 import { isStopped, isSuspended, wantedSettings } from "#model/vm/vm-intent.ts";
 import { effectiveSpecOf, hasArrived, isOwn, type VolumeDisk, volumesOf } from "./vm-volumes.ts";
 
@@ -45,7 +45,8 @@ export function mustStopForCopy(vm: Vm, next: VmIntent): boolean {
   return mayRunUnfenced && effectiveSpecOf({ intent: next, placement }).diskCopies > 1;
 }
 
-function checkArrivedVolume({ name, path, volume }: VolumeDisk, vm: VmIntent, givesWay: boolean): void {
+function checkArrivedVolume(disk: VolumeDisk, vm: VmIntent, givesWay: boolean): void {
+  const { name, volume } = disk;
   const wanted = vm.volumes?.find(({ id }) => id === volume.id);
   const wait = `Wait until \`blixard volume get ${name}\` shows that it is detached.`;
   if (wantedSettings(vm).spec.disks.some((own) => own.name === name)) {
@@ -53,10 +54,10 @@ function checkArrivedVolume({ name, path, volume }: VolumeDisk, vm: VmIntent, gi
   }
   if (wanted === undefined || givesWay) return;
   if (volume.state === "released") throw volumeConflict(`volume ${name} is being detached from VM ${vm.name}`, wait);
-  if (wanted.path === path) return;
+  if (isMountedAlike(wanted, disk)) return;
   throw volumeConflict(
-    `VM ${vm.name} has volume ${name} ${path === undefined ? "without a path" : `at ${path}`}`,
-    `To change the path, detach it first: \`blixard volume detach ${name} --wait\`.`,
+    `VM ${vm.name} has volume ${name} ${describeMounts(disk)}`,
+    `To change the path or its options, detach it first: \`blixard volume detach ${name} --wait\`.`,
   );
 }
 

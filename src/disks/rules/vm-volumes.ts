@@ -23,7 +23,7 @@
  * An own disk (`--disk`) is a volume that ends with its VM. It arrives empty and never leaves, so it needs no object.
  */
 import { newDiskSetId } from "./disk-set.ts";
-import type { DiskVolume, VmDisk, VolumeReport, WantedVolume } from "#model/vm/vm-disk.ts";
+import { type DiskVolume, isMountedAlike, type VmDisk, type VolumeReport, type WantedVolume } from "#model/vm/vm-disk.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm, VmIntent, VmSpec, VmStatus } from "#model/vm/vm.ts";
 import { livenessWarningOf } from "#model/liveness/liveness.ts";
@@ -124,7 +124,7 @@ export function volumesOf({ intent, placement }: VolumeSource): readonly VolumeD
     if (volume.state === "leaving" && wanted !== undefined) disks.set(key, withVolumeState(disk, "attached"));
     else if (hasArrived(disk)) disks.set(key, placed);
     // The path decides whether its file is formatted, so another path needs another attempt.
-    else if (wanted !== undefined && wanted.path === disk.path) disks.set(key, placed);
+    else if (wanted !== undefined && isMountedAlike(wanted, disk)) disks.set(key, placed);
   }
   return [...disks.values()].toSorted(byName);
 }

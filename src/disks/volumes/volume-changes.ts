@@ -19,7 +19,7 @@ import { peakSnapshotCountOf } from "../rules/copy-limits.ts";
 import { currentDiskCopy, nextDiskCopyOf } from "../rules/disk-copy.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
-import { requireMountableSize, splitVolume, type WantedVolume } from "#model/vm/vm-disk.ts";
+import { namedVolumes, requireMountableSize, type WantedVolume } from "#model/vm/vm-disk.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import {
   beginVolumeState,
@@ -69,9 +69,10 @@ export function withVolumes(
     if (!asked.force) for (const disk of had) checkDeletion(view, { vm, disk });
     return asked;
   }
-  const volumes = asked.spec.volumes.map(splitVolume).map(({ name, path }) => {
+  const volumes = namedVolumes(asked.spec.volumes).map(({ name, path, mounts }) => {
     const known = before?.volumes?.find((volume) => volume.name === name);
-    const wanted = { ...(known ?? findWantedVolume(view, asked, name, givesWay)), path };
+    const { mounts: _earlier, ...volume } = known ?? findWantedVolume(view, asked, name, givesWay);
+    const wanted = { ...volume, path, ...(mounts && { mounts }) };
     if (path !== known?.path) requireMountableSize("volume", wanted);
     return wanted;
   });

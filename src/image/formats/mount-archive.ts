@@ -1,12 +1,12 @@
 /**
- * The files of a mount as a tar archive, which `guest/boot/files` unpacks. In the image store, it is encrypted with a key
+ * The files of a mount as a tar archive, which the guest unpacks. In the image store, it is encrypted with a key
  * that follows from its content. So the same files give the same archive, and only the settings of their VMs can open it.
  */
 import { type Cipheriv, createCipheriv, hash } from "node:crypto";
 import { formatTarHeader, TAR_BLOCK_BYTES, type TarHeader, tarPaddingBytes } from "#base/tar-header.ts";
-import type { MountedEntry } from "#model/vm/file-listing.ts";
+import { type MountedEntry, ROOT_OWNER } from "#model/vm/file-listing.ts";
 
-export interface PackedEntry extends Pick<MountedEntry, "name" | "kind" | "mode"> {
+export interface PackedEntry extends Pick<MountedEntry, "name" | "kind" | "mode" | "owner"> {
   readonly bytes: Buffer;
 }
 
@@ -17,15 +17,16 @@ const LONG_TARGET = "K";
 const ROOT_NAME = "mount";
 
 export function* packEntries(entries: Iterable<PackedEntry>): Generator<Buffer> {
-  for (const { name, kind, mode, bytes } of entries) {
+  for (const { name, kind, mode, owner = ROOT_OWNER, bytes } of entries) {
+    const [uid = 0, gid = 0] = owner.split(":").map(Number);
     yield* blocksOf({ type: LONG_NAME }, Buffer.from(name === "" ? ROOT_NAME : `${ROOT_NAME}/${name}`));
     if (kind === "link") yield* blocksOf({ type: LONG_TARGET }, bytes);
-    yield* blocksOf({ type: TYPES[kind], mode }, kind === "file" ? bytes : Buffer.alloc(0));
+    yield* blocksOf({ type: TYPES[kind], mode, uid, gid }, kind === "file" ? bytes : Buffer.alloc(0));
   }
   yield Buffer.alloc(2 * TAR_BLOCK_BYTES);
 }
 
-function blocksOf(header: Pick<TarHeader, "type" | "mode">, data: Buffer): readonly Buffer[] {
+function blocksOf(header: Pick<TarHeader, "type" | "mode" | "uid" | "gid">, data: Buffer): readonly Buffer[] {
   const sizeBytes = data.length;
   return [formatTarHeader({ ...header, name: "-", sizeBytes }), data, Buffer.alloc(tarPaddingBytes(sizeBytes))];
 }

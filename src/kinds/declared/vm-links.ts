@@ -10,7 +10,7 @@ import type { Claim, KindView, ObjectOf } from "../kind.ts";
 import { type Links, noLinks, useOfProject } from "../links.ts";
 import { claimOfAddress, findNetwork, networkOf, planAddress, reservationOf, useOfNetwork } from "./network/network.ts";
 import { valueTaken } from "../object-errors.ts";
-import { splitVolume } from "#model/vm/vm-disk.ts";
+import { namedVolumes } from "#model/vm/vm-disk.ts";
 import { heldSettings } from "#model/vm/vm-intent.ts";
 import { volumeKind } from "./volume.ts";
 import { secretNamesOf } from "#model/secret/vm-secrets.ts";
@@ -45,7 +45,7 @@ export function linksOfVm(intent: LinkedVm | undefined): Links {
     network.kind === "private" ? [{ ...useOfNetwork(network.network), project }] : [],
   );
   // The record of a volume names the VM until it is detached.
-  const volumes = intent.desiredState === "deleted" ? [] : spec.volumes.map((text) => splitVolume(text).name);
+  const volumes = intent.desiredState === "deleted" ? [] : namedVolumes(spec.volumes).map(({ name }) => name);
   return {
     uses: [
       useOfProject(project),

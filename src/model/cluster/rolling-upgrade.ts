@@ -17,7 +17,7 @@
 export const OLDEST_RELEASE = "0.2.0";
 
 /** This program announces it. A peer that announces none has level 0. */
-export const FEATURE_LEVEL = 15;
+export const FEATURE_LEVEL = 16;
 
 interface UpgradeFeature {
   readonly level: number;
@@ -116,6 +116,12 @@ export const upgradeFeatures = {
     since: "0.3.0",
     reason:
       "A node of 0.2.0 ignores the attributes of a search for traces, and would list all. So it is not asked, and counts as silent.",
+  },
+  mountOptions: {
+    level: 16,
+    since: "0.3.0",
+    reason:
+      "A node of 0.2.0 would mount a read-only volume writable, and the whole volume in place of a subpath. So no VM gets such a mount while there is one.",
   },
 } as const satisfies Readonly<Record<string, UpgradeFeature>>;
 

@@ -8,6 +8,8 @@ export interface MountedEntry {
   readonly name: string;
   readonly kind: (typeof ENTRY_KINDS)[number];
   readonly mode: number;
+  /** `UID:GID`. Default: `ROOT_OWNER`. */
+  readonly owner?: string;
   /** The bytes of a file, or the target of a symbolic link, in base64. */
   readonly content: string;
   /** It changes with the content, which for a folder is all inside it. An empty folder has none. */
@@ -16,6 +18,7 @@ export interface MountedEntry {
   readonly sizeBytes?: number;
 }
 
+export const ROOT_OWNER = "0:0";
 export const ENTRY_KINDS = ["file", "folder", "link"] as const;
 
 interface ListedMount {
@@ -43,8 +46,8 @@ function decodedBytesOf(base64: string): number {
 export function costOfEntries(entries: readonly MountedEntry[]): number {
   const encoder = new TextEncoder();
   return entries.reduce(
-    (sum, { name, content, checksum = "" }) =>
-      sum + ENTRY_BYTES + encoder.encode(name).length + checksum.length + decodedBytesOf(content),
+    (sum, { name, content, checksum = "", owner = "" }) =>
+      sum + ENTRY_BYTES + encoder.encode(name).length + checksum.length + owner.length + decodedBytesOf(content),
     0,
   );
 }
@@ -110,10 +113,13 @@ function describeDifferences(one: ListedFile, other: ListedFile): readonly strin
   const sizeOf = ({ sizeBytes, content }: ListedFile): number => sizeBytes ?? decodedBytesOf(content);
   // The entries of an open folder have their own lines.
   const isCompared = one.kind !== "folder" || other.kind !== "folder" || one.isClosed || other.isClosed;
+  // The checksum of a whole mount also covers its owner.
+  const hidesContent = one.name === "" && one.owner !== other.owner && one.content === other.content && sizeOf(one) === sizeOf(other);
   return [
     one.kind !== other.kind && `${one.kind} → ${other.kind}`,
-    isCompared && contentOf(one) !== contentOf(other) && `other content, ${sizeOf(one)} → ${sizeOf(other)} bytes`,
+    isCompared && contentOf(one) !== contentOf(other) && !hidesContent && `other content, ${sizeOf(one)} → ${sizeOf(other)} bytes`,
     one.mode !== other.mode && `mode ${one.mode.toString(8)} → ${other.mode.toString(8)}`,
+    one.owner !== other.owner && `owner ${one.owner ?? ROOT_OWNER} → ${other.owner ?? ROOT_OWNER}`,
     one.readOnly !== other.readOnly && (other.readOnly ? "read-only" : "writable"),
   ].filter((part) => part !== false);
 }

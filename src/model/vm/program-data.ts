@@ -7,9 +7,9 @@
  */
 import { MAIN_PROGRAM, splitTarget } from "../program-names.ts";
 import { parseTmpfs } from "./container-options.ts";
-import { splitVolume, SYSTEM_PATH } from "./vm-disk.ts";
+import { mountsOfDisk, namedVolumes, SYSTEM_PATH, type VolumeMount } from "./vm-disk.ts";
 import type { VmSpecValues } from "./vm-fields.ts";
-import { ownMountsOf } from "./vm-programs.ts";
+import { mountsOfProgram } from "./vm-programs.ts";
 
 /** The main program of a VM mounts all its volumes. It gets those here that only other programs use. */
 export const FOREIGN_VOLUMES = "/.volumes";
@@ -27,6 +27,8 @@ export interface DataMount {
   readonly path: string | undefined;
   /** Undefined: what is written there does not last. */
   readonly storage: Storage | undefined;
+  /** The path leads to this folder of the storage. Default: to its top. */
+  readonly subpath?: string | undefined;
 }
 
 export interface DataProgram {
@@ -88,9 +90,11 @@ function comparePlain<Program extends DataProgram>(before: Program, after: Progr
 }
 
 function placeAt({ mounts }: DataProgram, wanted: string): DataPlace | undefined {
-  const around = mounts.flatMap(({ path, storage }) => (path && isWithin(wanted, path) ? { path, storage } : []));
+  const around = mounts.flatMap(({ path, ...mount }) => (path && isWithin(wanted, path) ? { ...mount, path } : []));
   const [innermost] = around.toSorted((left, right) => right.path.length - left.path.length);
-  return innermost?.storage && { ...innermost.storage, folder: wanted.slice(innermost.path.length + 1) };
+  if (innermost?.storage === undefined) return undefined;
+  const folder = [innermost.subpath, wanted.slice(innermost.path.length + 1)].filter(Boolean).join("/");
+  return { ...innermost.storage, folder };
 }
 
 export function isSameStorage(one: Storage, other: Storage | undefined): boolean {
@@ -106,27 +110,19 @@ type MountSettings = Partial<Pick<VmSpecValues, "volumes" | "disks" | "tmpfs" | 
 /** The keys are the names of the programs. */
 export function mountsOfPrograms(settings: MountSettings): ReadonlyMap<string, readonly DataMount[]> {
   const { volumes = [], disks = [], tmpfs = [], programs = [] } = settings;
-  const all = [
-    ...volumes.map(splitVolume).map(({ name, path }) => ({ name, path, storage: { kind: "volume", name } as const })),
-    ...disks.map(({ name, path, kind }) => ({
-      name,
-      path,
-      storage: kind === "persistent" ? ({ kind: "disk", name } as const) : undefined,
-    })),
-  ];
-  const complete = (mounted: readonly DataMount[], inMemory: readonly string[]): readonly DataMount[] => [
-    ...mounted.filter(({ path = "" }) => !isWithin(path, FOREIGN_VOLUMES)),
+  const all = [...namedVolumes(volumes), ...disks];
+  function storageOf(name: string): Storage | undefined {
+    const own = disks.find((disk) => disk.name === name);
+    return own === undefined ? { kind: "volume", name } : own.kind === "persistent" ? { kind: "disk", name } : undefined;
+  }
+  const complete = (mounted: readonly VolumeMount[], inMemory: readonly string[]): readonly DataMount[] => [
+    ...mounted
+      .filter(({ path = "" }) => !isWithin(path, FOREIGN_VOLUMES))
+      .map(({ name, path, subpath }) => ({ path, storage: storageOf(name), ...(subpath && { subpath }) })),
     ...inMemory.map((text) => ({ path: parseTmpfs(text).path, storage: undefined })),
   ];
-  const further = programs.map((program) => {
-    const named = ownMountsOf(program, all).map(({ name, path }) => ({
-      path,
-      storage: all.find((each) => each.name === name)?.storage,
-    }));
-    const mounted = program.volumes.length === 0 ? all.filter(({ path }) => path !== undefined) : named;
-    return [program.name, complete(mounted, program.tmpfs)] as const;
-  });
-  return new Map([[MAIN_PROGRAM, complete(all, tmpfs)], ...further]);
+  const further = programs.map((each) => [each.name, complete(mountsOfProgram(each, all), each.tmpfs)] as const);
+  return new Map([[MAIN_PROGRAM, complete(all.flatMap(mountsOfDisk), tmpfs)], ...further]);
 }
 
 /** Returns whether an image that declares this folder with `VOLUME` may keep data there. */

@@ -15,6 +15,11 @@ export interface VmDisk {
   readonly kind: "ephemeral" | "persistent";
   /** A container image mounts the disk at this path. */
   readonly path?: string | undefined;
+  /**
+   * A volume has this if it is mounted with options or several times: `/data:ro /cache:subpath=tmp`. The first has `path`.
+   * See `mountsOfDisk`.
+   */
+  readonly mounts?: string | undefined;
   /** Every disk of an effective spec has this, and no other. See `vm-volumes.ts`. */
   readonly volume?: DiskVolume | undefined;
 }
@@ -43,7 +48,7 @@ export interface DiskVolume {
 }
 
 /** A name in `spec.volumes` meant this volume when the user gave it. */
-export interface WantedVolume extends Pick<VmDisk, "name" | "path" | "sizeBytes">, Pick<DiskVolume, "id" | "copies"> {}
+export interface WantedVolume extends Pick<VmDisk, "name" | "path" | "mounts" | "sizeBytes">, Pick<DiskVolume, "id" | "copies"> {}
 
 /** A node says what it has done about one state of a volume. */
 export interface VolumeReport extends Pick<DiskVolume, "id" | "nextSetId" | "state">, Pick<VmDisk, "sizeBytes"> {
@@ -65,6 +70,8 @@ export interface VmDiskInput {
 
 /** Volumes count as disks here. */
 export const MAXIMUM_DISKS = 8;
+/** A VM or a program may mount a volume several times, usually with different subpaths. */
+export const MAXIMUM_VOLUME_MOUNTS = 32;
 export const diskSizeLimits = { minimum: 1024 ** 2, maximum: 16 * 1024 ** 4, multipleOf: 1024 ** 2 } as const;
 
 // The name is also the disk's serial number, from which guests derive the name of its device. That has room for 20 bytes.
@@ -154,26 +161,99 @@ export function requireMountableSize(
   );
 }
 
-/** `NAME` or `NAME:/path`, as `parseVmVolumes` returns it. */
-export function splitVolume(text: string): Pick<VmDisk, "name" | "path"> {
-  const [name = "", path] = text.split(/:(.*)/s);
-  return path === undefined ? { name } : { name, path };
+export interface VolumeMount extends Pick<VmDisk, "name" | "path"> {
+  /** The program cannot write to it. Other programs may. */
+  readonly isReadOnly?: true;
+  /** The program gets only this folder or file of the volume. */
+  readonly subpath?: string;
 }
 
-/** Sorts the names. @throws BlixardError INVALID_ARGUMENT */
+export type MountedDisk = Pick<VmDisk, "name" | "path" | "mounts">;
+
+const SUBPATH_OPTION = "subpath=";
+
+/** `NAME`, `NAME:/path` or `NAME:/path:ro,subpath=FOLDER`, as `parseVmVolumes` returns it. */
+export function splitVolume(text: string): VolumeMount {
+  const [name = "", path, list = ""] = text.split(":");
+  if (path === undefined) return { name };
+  const options = list.split(",");
+  const subpath = options.find((option) => option.startsWith(SUBPATH_OPTION))?.slice(SUBPATH_OPTION.length);
+  return { name, path, ...(options.includes("ro") && { isReadOnly: true }), ...(subpath && { subpath }) };
+}
+
+export function joinVolume({ name, path, isReadOnly, subpath }: VolumeMount): string {
+  const options = [isReadOnly && "ro", subpath && `${SUBPATH_OPTION}${subpath}`].filter(Boolean).join();
+  return [name, path, options].filter(Boolean).join(":");
+}
+
+/** Returns each volume that the texts name once, with all its mounts. */
+export function namedVolumes(texts: readonly string[]): readonly MountedDisk[] {
+  return Array.from(
+    Map.groupBy(texts, (text) => splitVolume(text).name),
+    ([name, own]) => {
+      const { path } = splitVolume(own[0] ?? name);
+      const mounts = own.map((text) => text.slice(name.length + 1)).join(" ");
+      return { name, path, ...(path !== undefined && mounts !== path && { mounts }) };
+    },
+  );
+}
+
+/** A disk without a path has one entry, which lacks it too. */
+export function mountsOfDisk({ name, path, mounts = path }: MountedDisk): readonly VolumeMount[] {
+  return mounts === undefined ? [{ name }] : mounts.split(" ").map((text) => splitVolume(`${name}:${text}`));
+}
+
+export function isMountedAlike(one: Omit<MountedDisk, "name">, other: Omit<MountedDisk, "name">): boolean {
+  return one.path === other.path && one.mounts === other.mounts;
+}
+
+/** For example "at /data:ro". */
+export function describeMounts({ path, mounts = path }: Omit<MountedDisk, "name">): string {
+  return mounts === undefined ? "without a path" : `at ${mounts.replaceAll(" ", " and ")}`;
+}
+
+/** Sorts them by name, and then by path. @throws BlixardError INVALID_ARGUMENT */
 export function parseVmVolumes(value: unknown, field: string): readonly string[] {
   if (value === undefined) return [];
   if (!Array.isArray(value)) throw invalid(field, `${describe(value)} is not a list`, "Give a list of volumes.");
-  if (value.length > MAXIMUM_DISKS) {
-    throw invalid(field, `${value.length} volumes are too many`, `Use at most ${MAXIMUM_DISKS}.`);
-  }
-  const volumes = new Map<string, string>();
+  if (value.length > MAXIMUM_VOLUME_MOUNTS)
+    throw invalid(field, `${value.length} mounts of volumes are too many`, `Use at most ${MAXIMUM_VOLUME_MOUNTS}.`);
+  const mounts: VolumeMount[] = [];
   for (const [index, text] of (value as readonly unknown[]).entries()) {
-    const item = `${field}[${index}]`;
-    const given = typeof text === "string" ? splitVolume(text) : { name: text, path: undefined };
-    const name = parseDiskName(given.name, item);
-    if (volumes.has(name)) throw invalid(item, `volume ${name} is given twice`, "A volume has one path.");
-    volumes.set(name, given.path === undefined ? name : `${name}:${parseMountPath(given.path, item)}`);
+    const mount = parseVolumeMount(text, `${field}[${index}]`);
+    const { name, path } = mount;
+    if (mounts.some((other) => other.name === name && (other.path === path || !other.path || !path)))
+      throw invalid(`${field}[${index}]`, `volume ${name} is given twice`, "Give each of its mounts another path.");
+    mounts.push(mount);
   }
-  return [...volumes.keys()].toSorted().map((name) => volumes.get(name) ?? name);
+  const count = new Set(mounts.map(({ name }) => name)).size;
+  if (count > MAXIMUM_DISKS) throw invalid(field, `${count} volumes are too many`, `Use at most ${MAXIMUM_DISKS}.`);
+  const keyOf = ({ name, path }: VolumeMount): string => `${name} ${path}`;
+  return mounts.toSorted((left, right) => (keyOf(left) < keyOf(right) ? -1 : 1)).map(joinVolume);
+}
+
+function parseVolumeMount(text: unknown, field: string): VolumeMount {
+  const [name, path, list] = typeof text === "string" ? text.split(/:([^:]*)(?::(.*))?/s) : [text];
+  let mount: VolumeMount = { name: parseDiskName(name, field) };
+  if (path !== undefined) mount = { ...mount, path: parseMountPath(path, field) };
+  const options = typeof list === "string" ? list.split(",") : [];
+  const hint = "Write options after the path, such as data:/srv:ro or data:/srv:ro,subpath=public.";
+  for (const option of options) {
+    if (option === "ro" && !options.includes("rw")) mount = { ...mount, isReadOnly: true };
+    else if (option.startsWith(SUBPATH_OPTION) && mount.subpath === undefined)
+      mount = { ...mount, subpath: parseSubpath(option.slice(SUBPATH_OPTION.length), field) };
+    else if (option !== "rw") throw invalid(field, `the mount of ${mount.name} cannot have ${describe(option)}`, hint);
+  }
+  return mount;
+}
+
+/** Returns it without empty parts and single dots. It is empty for the top of the volume. */
+function parseSubpath(text: string, field: string): string {
+  const subpath = text
+    .split("/")
+    .filter((part) => part !== "" && part !== ".")
+    .join("/");
+  if (!text.startsWith("/") && (subpath === "" || MOUNT_PATH.test(`/${subpath}`))) return subpath;
+  const hint = "Use a path inside the volume, such as public/images, with letters, digits and characters of /_.@+-.";
+  throw invalid(field, `${describe(text)} is not a subpath`, hint);
 }

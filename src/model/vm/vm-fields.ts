@@ -27,6 +27,7 @@ import { parseVmSecrets } from "../secret/vm-secrets.ts";
 
 const MEBIBYTE = 1024 ** 2;
 const TEBIBYTE = 1024 ** 4;
+export const MAXIMUM_ALIASES = 16;
 
 export const vmFields = {
   image: {
@@ -192,7 +193,7 @@ export const vmFields = {
     // With the network's domain, a name must stay within 253 characters. One that ends with a number is an address.
     pattern: /^(?=.{1,160}$)(?!(?:.*\.)?\d+$)\w[\w-]{0,62}(?:\.\w[\w-]{0,62})*$/,
     expectation: "a name with letters, digits, '_', '-' and '.', and at most 63 characters between two dots",
-    maximumCount: 16,
+    maximumCount: MAXIMUM_ALIASES,
   }),
   disks: {
     kind: "disks",
@@ -206,12 +207,12 @@ export const vmFields = {
     ...wordsField({
       title: "Volumes",
       change: "at-once",
-      summary: "Volume to attach as a disk. With a path, a container image gets it formatted once and mounted there",
+      summary: "Volume to attach as a disk. With a path, a container image gets it formatted once and mounted there. The options are ro and subpath=FOLDER",
       option: "volume",
-      placeholder: "NAME[:PATH]",
+      placeholder: "NAME[:PATH[:OPTIONS]]",
       mayBeSingle: true,
       pattern: /^/,
-      expectation: "NAME or NAME:/path",
+      expectation: "NAME, NAME:/path or NAME:/path:ro,subpath=FOLDER",
     }),
     parse: parseVmVolumes,
   },

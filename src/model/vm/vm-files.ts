@@ -23,6 +23,12 @@ export interface FileMount {
   readonly entries: readonly MountedEntry[];
   /** With it, the entries have no content, and may leave out what is inside a folder. */
   readonly archive?: FileArchive;
+  /**
+   * The `UID:GID` of the user who has sent the files. Default: `ROOT_OWNER`. Files keep their owners, as with a bind mount.
+   * But those of the sender go to the program's user, unless that is root, because their numbers are an accident of the
+   * sender's machine. With `UNKNOWN_SENDER`, that machine has no owners that mean anything in a guest.
+   */
+  readonly sender?: string;
   /** Only the client that has read the files knows where they are, and how many there are. */
   readonly source?: string;
   readonly fileCount?: number;
@@ -34,6 +40,7 @@ export interface FileArchive {
   readonly sizeBytes: number;
 }
 
+export const UNKNOWN_SENDER = "unknown";
 export const MAXIMUM_MOUNTS = 32;
 /** Every record of a VM has its settings, and a group has those of several versions. */
 const MAXIMUM_INLINE_BYTES = 64 * 1024;
@@ -51,6 +58,10 @@ const CHECKSUM = /^[0-9a-f]{8,64}$/;
 const DIGEST = /^sha256:[0-9a-f]{64}$/;
 
 export const TOO_MUCH_HINT = `A VM may mount ${formatSize(MAXIMUM_MOUNTED_BYTES)} in ${formatCount(MAXIMUM_MOUNTED_FILES)} files and folders. Put more into the image, or on a volume.`;
+
+/** Linux reserves the highest number. */
+const isOwner = (text: unknown): text is string =>
+  typeof text === "string" && /^(?:0|[1-9]\d{0,9}):(?:0|[1-9]\d{0,9})$/.test(text) && text.split(":").every((id) => Number(id) < 2 ** 32 - 1);
 
 const compare = (left: string, right: string): number => (left < right ? -1 : 1);
 
@@ -148,7 +159,10 @@ function parseMount(mount: Readonly<Record<string, unknown>>, field: string): Fi
     }
     if (kind === "folder") folders.add(name);
   }
-  return { path, readOnly: mount["readOnly"] === true, entries, ...(archive && { archive }) };
+  const { sender } = mount;
+  if (sender !== undefined && sender !== UNKNOWN_SENDER && !isOwner(sender))
+    throw invalid(`${field}.sender`, `${describe(sender)} is not an owner`, "Give two numbers, such as 1000:1000.");
+  return { path, readOnly: mount["readOnly"] === true, entries, ...(archive && { archive }), ...(sender && { sender }) };
 }
 
 const isSize = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
@@ -162,17 +176,17 @@ function parseArchive(value: unknown, field: string): FileArchive | undefined {
 
 /** The error leaves out the content, which may have passwords. */
 function parseEntry(entry: Readonly<Record<string, unknown>>, isArchived: boolean, field: string): MountedEntry {
-  const { name = "", mode, content = "", checksum, sizeBytes } = entry;
+  const { name = "", mode, content = "", checksum, sizeBytes, owner } = entry;
   const kind = ENTRY_KINDS.find((each) => each === entry["kind"]);
   const hasMode = typeof mode === "number" && (mode & PERMISSION_BITS) === mode;
   const hasContent = typeof content === "string" && BASE64.test(content);
   if (kind !== undefined && hasMode && hasContent && (name === "" || isRelativePath(name))) {
     const hasChecksum = typeof checksum === "string" && CHECKSUM.test(checksum) && isSize(sizeBytes);
     const fits = isArchived || kind === "folder" ? content === "" : kind === "file" || content !== "";
-    if (fits && (hasChecksum || checksum === undefined))
-      return { name, kind, mode, content, ...(hasChecksum && { checksum, sizeBytes }) };
+    if (fits && (hasChecksum || checksum === undefined) && (owner === undefined || isOwner(owner)))
+      return { name, kind, mode, content, ...(owner && { owner }), ...(hasChecksum && { checksum, sizeBytes }) };
   }
-  const hint = "Give a relative name, the kind file, folder or link, a mode up to 0777, and for a link its target.";
+  const hint = "Give a relative name, the kind file, folder or link, a mode up to 0777, maybe an owner such as 999:999, and for a link its target.";
   throw invalid(field, "this is not a valid entry", hint);
 }
 

@@ -2,7 +2,7 @@
 import { describe, invalid, parseImageName } from "../names.ts";
 import { containerFields, startFields } from "./container-fields.ts";
 import { MAIN_PROGRAM, parseProgramName, splitProgram } from "../program-names.ts";
-import { parseVmVolumes, splitVolume, type VmDisk } from "./vm-disk.ts";
+import { type MountedDisk, mountsOfDisk, parseVmVolumes, splitVolume, type VolumeMount } from "./vm-disk.ts";
 import { textField, wordsField } from "./vm-field-kinds.ts";
 
 /** Each one with another image needs a device of the machine. */
@@ -30,11 +30,11 @@ export const programFields = {
   volumes: {
     ...wordsField({
       title: "Volumes",
-      summary: "Volume or disk of the VM that the program mounts, maybe at another path",
-      otherwise: "all that have a path",
+      summary: "Volume or disk of the VM that the program mounts, maybe at another path, read-only (:ro) or with a subpath",
+      otherwise: "the mounts of the VM",
       mayBeSingle: true,
       pattern: /^/,
-      expectation: "NAME or NAME:/path",
+      expectation: "NAME, NAME:/path or NAME:/path:ro,subpath=FOLDER",
     }),
     parse: parseVmVolumes,
   },
@@ -114,21 +114,28 @@ export function programDiskName(index: number): string {
   return `image.${index}`;
 }
 
-type Mountable = Pick<VmDisk, "name" | "path">;
-
-/** Returns what the program mounts, if it does not mount everything. A volume that was detached is left out. */
+/** Returns the mounts that the program names. A name alone stands for the VM's. A volume that was detached is left out. */
 export function ownMountsOf(
   { volumes }: Pick<VmProgram, "volumes">,
-  disks: readonly Mountable[],
-): readonly Mountable[] {
-  return volumes.map(splitVolume).flatMap(({ name, path }) => {
-    const disk = disks.find((each) => each.name === name && each.path !== undefined);
-    return disk === undefined ? [] : { name, path: path ?? disk.path };
+  disks: readonly MountedDisk[],
+): readonly VolumeMount[] {
+  return volumes.map(splitVolume).flatMap((mount) => {
+    const disk = disks.find(({ name, path }) => name === mount.name && path !== undefined);
+    return disk === undefined ? [] : mount.path === undefined ? mountsOfDisk(disk) : mount;
   });
 }
 
+/** Returns all that the main program or a further one mounts. Each has a path. */
+export function mountsOfProgram(
+  program: Pick<VmProgram, "volumes"> | undefined,
+  disks: readonly MountedDisk[],
+): readonly VolumeMount[] {
+  if (program !== undefined && program.volumes.length > 0) return ownMountsOf(program, disks);
+  return disks.filter(({ path }) => path !== undefined).flatMap(mountsOfDisk);
+}
+
 /** @param disks the VM's own, and its volumes. @throws BlixardError INVALID_ARGUMENT */
-export function checkProgramMounts(programs: readonly VmProgram[], disks: readonly Mountable[], field: string): void {
+export function checkProgramMounts(programs: readonly VmProgram[], disks: readonly MountedDisk[], field: string): void {
   for (const [index, program] of programs.entries()) {
     const mounts = ownMountsOf(program, disks);
     const path = `${field}.programs[${index}].volumes`;

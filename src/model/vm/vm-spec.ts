@@ -13,7 +13,7 @@ import { describe, invalid, keyOfPair } from "../names.ts";
 import { containerFieldNames } from "./container-fields.ts";
 import { parseSecretMode } from "./container-options.ts";
 import type { VmSpec } from "./vm.ts";
-import { MAXIMUM_DISKS, type VmDiskInput, splitVolume } from "./vm-disk.ts";
+import { MAXIMUM_DISKS, type VmDiskInput, namedVolumes, splitVolume } from "./vm-disk.ts";
 import { requestFieldName, vmFieldEntries, type VmFieldName, vmFields, type VmSpecValues } from "./vm-fields.ts";
 import { publishedPortOf, type VmNetworkInput } from "./vm-network.ts";
 import { splitProgram, splitTarget } from "../program-names.ts";
@@ -143,7 +143,7 @@ function checkPrograms(values: VmSpecValues, field: string): void {
   }
   for (const program of programs) checkSecretReferences(program);
   checkStartOrder(values, programs, field);
-  checkProgramMounts(programs, [...disks, ...volumes.map(splitVolume)], field);
+  checkProgramMounts(programs, [...disks, ...namedVolumes(volumes)], field);
   const targets = [...Object.keys(values.secrets), ...values.environment.filter(namesSecret).map(keyOfPair)];
   for (const [key, texts] of Object.entries({ secrets: targets, files: values.files.map(({ path }) => path) })) {
     const stray = texts.find((text) => splitProgram(values, text).item !== splitTarget(text).target);
@@ -156,13 +156,13 @@ function checkPrograms(values: VmSpecValues, field: string): void {
 function checkDisksAndVolumes(values: VmSpecValues, { isContainerImage }: SpecContext, field: string): void {
   const { disks, volumes, image } = values;
   const all = [...disks, ...volumes.map(splitVolume)];
+  const count = disks.length + namedVolumes(volumes).length;
+  if (count > MAXIMUM_DISKS)
+    throw invalid(`${field}.volumes`, `${count} disks and volumes are too many`, `Use at most ${MAXIMUM_DISKS}.`);
   for (const [index, { name, path }] of all.entries()) {
     const own = `${field}.${index < disks.length ? "disks" : "volumes"}`;
     const earlier = all.slice(0, index);
-    if (index === MAXIMUM_DISKS) {
-      throw invalid(own, `${all.length} disks and volumes are too many`, `Use at most ${MAXIMUM_DISKS}.`);
-    }
-    if (earlier.some((other) => other.name === name)) {
+    if (index >= disks.length && disks.some((other) => other.name === name)) {
       throw invalid(own, `the VM has a disk named "${name}", too`, "Give the disk another name.");
     }
     if (path === undefined) continue;

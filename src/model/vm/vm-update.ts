@@ -224,13 +224,13 @@ function mergeFiles(before: readonly FileMount[], { spec, removedFiles = [] }: V
 }
 
 function mergeVolumes(before: readonly string[], { spec, removedVolumes = [] }: VmChanges): readonly string[] {
-  const named = (volumes: readonly string[]) => volumes.map((text) => [splitVolume(text).name, text] as const);
-  const merged = new Map(named(before));
+  const named = (volumes: readonly string[]) => Map.groupBy(volumes, (text) => splitVolume(text).name);
+  const merged = named(before);
   for (const name of new Set(removedVolumes)) {
     const hint = `It has ${before.length === 0 ? "none" : before.join(", ")}.`;
     if (!merged.delete(name)) throw invalid("removedVolumes", `the VM has no volume ${describe(name)}`, hint);
   }
-  return [...new Map([...merged, ...named(parseVmVolumes(spec.volumes, "spec.volumes"))]).values()];
+  return [...new Map([...merged, ...named(parseVmVolumes(spec.volumes, "spec.volumes"))]).values()].flat();
 }
 
 function mergeDisks(before: readonly VmDisk[], after: readonly VmDiskInput[] = []): readonly VmDiskInput[] {

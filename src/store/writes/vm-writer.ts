@@ -4,6 +4,8 @@
  * quotas.
  */
 import { isDeepStrictEqual } from "node:util";
+import { requireMountOptions } from "#disks/volumes/mount-options.ts";
+import { wantedSettings } from "#model/vm/vm-intent.ts";
 import { refuseBusyVolumes } from "#disks/volumes/busy-volumes.ts";
 import { refuseVolumesOfGroups } from "#kinds/declared/group/kept-volumes.ts";
 import { overrideView } from "#kinds/kind.ts";
@@ -53,6 +55,7 @@ export function createVmWriter({ withinQuota, ...cached }: WriterOptions): VmWri
     function decide(stored: StoreView) {
       const view = options?.otherChanges?.applyTo(stored) ?? stored;
       refuseBusyVolumes(view, before, next);
+      requireMountOptions(view, before && wantedSettings(before).spec, wantedSettings(next).spec);
       refuseVolumesOfGroups(view, before, next);
       const addressed = withAddress(
         overrideView(view, { reservedAddresses: options?.reservedAddresses }),

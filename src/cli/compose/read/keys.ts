@@ -178,10 +178,10 @@ const mountKeys: Keys = {
   type: used(choice("bind", "volume", "tmpfs", "cluster", "npipe", "image"), "Only `volume`, `bind` and `tmpfs`."),
   source: used(text),
   target: used(text),
-  read_only: used(flag, "Files are read-only. A volume stays writable, with a note."),
+  read_only: used(flag, "Another service can still write to the same volume."),
   tmpfs: nested({ size: used(size), mode: used(mode) }),
   volume: nested({
-    ...refused("A VM mounts whole volumes. Give this folder a volume of its own.", "subpath"),
+    subpath: used(text, "A missing folder is created."),
     ...ignored("A new volume always gets the files of the image's folder.", "nocopy"),
     ...ignored(NO_LABELS, "labels"),
   }),

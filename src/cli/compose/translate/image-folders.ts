@@ -59,15 +59,15 @@ export function hasMountFor(service: Service, mounts: readonly Mounted[], folder
 /** Docker gives each of these an anonymous volume, so their data is not in the folder that moves in. */
 export function foldersInsideVolumes(
   service: Service,
-  mounts: readonly (Mounted & { readonly name?: string })[],
+  mounts: readonly (Mounted & { readonly name?: string; readonly subpath?: string })[],
   declared: readonly string[],
 ): readonly InnerFolder[] {
   const innerFirst = withTmpfs(service, mounts).toSorted((left, right) => right.path.length - left.path.length);
   return (service.role === "server" ? declared : []).filter(mayHoldData).flatMap((path) => {
     const around = innerFirst.find((mount) => isWithin(path, mount.path));
-    const volume = mounts.find((mount) => mount === around)?.name;
+    const { name: volume, subpath = "" } = mounts.find((mount) => mount === around) ?? {};
     if (around === undefined || volume === undefined || around.path === path) return [];
-    return { volume, folder: posix.relative(around.path, path), service: service.name, path };
+    return { volume, folder: posix.join(subpath, posix.relative(around.path, path)), service: service.name, path };
   });
 }
 

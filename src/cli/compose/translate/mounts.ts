@@ -6,6 +6,7 @@
  * most projects. They are mounted read-only instead: a write then fails, and cannot be lost later.
  */
 import { dirname, posix, relative, sep } from "node:path";
+import type { VolumeMount } from "#model/vm/vm-disk.ts";
 import { hasNameOfData } from "../../vm/mount-text.ts";
 import { EXTENSION, resolvePath } from "../read/shapes.ts";
 import { entriesOf, flagOf, itemsOf, numberOf, textOf, type Value, valueAt } from "../read/value.ts";
@@ -17,15 +18,17 @@ import type { Service } from "./services.ts";
 import type { Translation } from "./translation.ts";
 import { declareVolumes, type VolumeDraft } from "./volumes.ts";
 
+type VolumeOptions = Pick<VolumeMount, "isReadOnly" | "subpath">;
+
 export type Mount = { readonly path: string; readonly origin: Value } & (
-  | { readonly kind: "volume"; readonly name: string }
+  | ({ readonly kind: "volume"; readonly name: string } & VolumeOptions)
   | { readonly kind: "files"; readonly source: string; readonly isReadOnly: boolean }
   | { readonly kind: "tmpfs"; readonly options: readonly string[] }
 );
 
 type MountDraft =
   | Exclude<Mount, { kind: "volume" }>
-  | (Pick<Mount, "path" | "origin"> & { readonly kind: "volume"; readonly volume: VolumeDraft });
+  | (Pick<Mount, "path" | "origin"> & { readonly kind: "volume"; readonly volume: VolumeDraft } & VolumeOptions);
 
 /** A service has asked for this mount, or has it from its `owner` through `volumes_from`. */
 interface Request {
@@ -67,15 +70,16 @@ export function planMounts(
   const drafts = withImageFolders(
     translation,
     images,
-    new Map(owners.entries().map(([service, own]) => [service, [...own.keys()]])),
+    owners,
     new Map(services.map((service) => [service, byService.get(service)?.map(([, mount]) => mount) ?? []])),
   );
   const volumes = [...drafts.values()].flat().flatMap((mount) => (mount.kind === "volume" ? mount.volume : []));
   const names = declareVolumes(translation, volumes);
-  const named = (mount: MountDraft): Mount =>
-    mount.kind === "volume"
-      ? { kind: "volume", name: names.get(mount.volume.key) ?? "", path: mount.path, origin: mount.origin }
-      : mount;
+  function named(mount: MountDraft): Mount {
+    if (mount.kind !== "volume") return mount;
+    const { volume, ...others } = mount;
+    return { ...others, name: names.get(volume.key) ?? "" };
+  }
   const mounts = new Map(drafts.entries().map(([service, own]) => [service, own.map(named)]));
   for (const [service, own] of mounts) {
     const declared = translation.options.imageVolumes?.get(images.get(service) ?? "") ?? [];
@@ -160,16 +164,13 @@ function planOther(
     source === ""
       ? draftAnonymous(translation, owner, { path, origin: value, images })
       : draftNamed(translation, request, source);
-  return volume === undefined ? [] : [mountVolume(translation, request, volume)];
+  return volume === undefined ? [] : [mountVolume(request, volume)];
 }
 
-function mountVolume(
-  { report }: Translation,
-  { service, value, path, isReadOnly }: Request,
-  volume: VolumeDraft,
-): Planned {
-  if (isReadOnly) report.note(value, "the volume is writable here, because a VM mounts no volume read-only");
-  return [service, { kind: "volume", volume, path, origin: value }];
+function mountVolume({ service, value, path, isReadOnly }: Request, volume: VolumeDraft): Planned {
+  const subpath = textOf(value, "type") === "volume" && textOf(value, "volume", "subpath");
+  const options = { ...(isReadOnly && { isReadOnly }), ...(subpath && { subpath }) };
+  return [service, { kind: "volume", volume, path, origin: value, ...options }];
 }
 
 function draftAnonymous(
@@ -254,7 +255,7 @@ function planBinds(translation: Translation, requests: readonly Request[]): read
     return [
       ...files.flatMap(asFiles),
       ...[...data, ...implied.values()].map((each) =>
-        mountVolume(translation, each, { ...volume, service: each.service, origin: each.value }),
+        mountVolume(each, { ...volume, service: each.service, origin: each.value }),
       ),
     ];
   });
@@ -345,10 +346,10 @@ function sealFile(translation: Translation, { service, value, path, choice }: Re
 function withImageFolders(
   translation: Translation,
   images: ReadonlyMap<Service, string>,
-  owners: ReadonlyMap<Service, readonly Service[]>,
+  owners: ReadonlyMap<Service, ReadonlyMap<Service, boolean>>,
   asked: ReadonlyMap<Service, readonly MountDraft[]>,
 ): ReadonlyMap<Service, readonly MountDraft[]> {
-  const lenders = new Set(owners.values().flatMap((each) => each.slice(1)));
+  const lenders = new Set(owners.values().flatMap((each) => each.keys().drop(1)));
   const foldersOf = (service: Service): readonly string[] => {
     // As with `docker compose run`, each run of a job begins with the files of its image.
     if (service.role !== "server" && !lenders.has(service)) return [];
@@ -358,7 +359,7 @@ function withImageFolders(
   return new Map(
     asked.entries().map(([service, own]) => {
       const mounts = [...own];
-      for (const owner of owners.get(service)?.toReversed() ?? []) {
+      for (const [owner, isReadOnly] of [...(owners.get(service) ?? [])].toReversed()) {
         const origin = valueAt(owner.value, "image") ?? valueAt(owner.value, "build") ?? owner.value;
         for (const path of foldersOf(owner)) {
           if (hasMountFor(service, mounts, path)) continue;
@@ -370,7 +371,7 @@ function withImageFolders(
               `the image keeps data in ${path}, so that gets the volume ${name}. ${advice}`,
             );
           const volume = { ...draftAnonymous(translation, owner, { path, origin, images }), explain };
-          mounts.push({ kind: "volume", volume, path, origin });
+          mounts.push({ kind: "volume", volume, path, origin, ...(isReadOnly && { isReadOnly }) });
         }
       }
       return [service, mounts];

@@ -2,7 +2,7 @@
 import { unlessThrown } from "#base/errors.ts";
 import { OUTSIDE } from "#model/network/network-texts.ts";
 import { NETWORK_LABEL_PREFIX, SERVICE_LABEL } from "#model/compose-labels.ts";
-import { vmFields } from "#model/vm/vm-fields.ts";
+import { MAXIMUM_ALIASES, vmFields } from "#model/vm/vm-fields.ts";
 import { networkOwnerOf } from "../read/dependencies.ts";
 import { entriesOf, flagOf, itemsOf, textOf, textsOf, type Value, valueAt } from "../read/value.ts";
 import type { Machine } from "./machines.ts";
@@ -129,8 +129,12 @@ function findSkipped({ options }: Translation, members: readonly Member[]): Read
   );
 }
 
+function isAlias(name: string): boolean {
+  return unlessThrown(() => vmFields.aliases.parse([name], "")) !== undefined;
+}
+
 /** Returns every name by which Docker would find one of the machine's services. */
-export function aliasesOf({ report }: Translation, machine: Machine, all: readonly Service[]): readonly string[] {
+export function aliasesOf({ report, project, prefix }: Translation, machine: Machine, all: readonly Service[]): readonly string[] {
   const links = all.flatMap(({ value }) => textsOf(value, "links")).map((link) => link.split(":"));
   const aliases = machine.services.flatMap(({ name, value }) => {
     const own = [
@@ -140,11 +144,18 @@ export function aliasesOf({ report }: Translation, machine: Machine, all: readon
       ...entriesOf(value, "networks").flatMap(([, network]) => textsOf(network, "aliases")),
       ...links.flatMap(([target, alias = ""]) => (target === name ? alias : [])),
     ].filter(Boolean);
-    const valid = own.filter((alias) => unlessThrown(() => vmFields.aliases.parse([alias], "")) !== undefined);
+    const valid = own.filter(isAlias);
     if (valid.length < own.length) report.note(value, "one of its names is left out, because DNS does not allow it");
     return valid.map((alias) => alias.toLowerCase());
   });
-  return [...new Set(aliases)].filter((alias) => alias !== machine.name);
+  const named = [...new Set(aliases)].filter((alias) => alias !== machine.name);
+  // Compose names a container after its project, unless the file gives a name. Few files use these, so they yield to others.
+  const taken = new Set([...named, ...all.map(({ name }) => objectName(prefix, name))]);
+  const containers = machine.services
+    .filter(({ value }) => textOf(value, "container_name") === "")
+    .map(({ name }) => `${project.name}-${name}-1`.toLowerCase())
+    .filter((alias) => isAlias(alias) && !taken.has(alias));
+  return [...named, ...containers.slice(0, Math.max(0, MAXIMUM_ALIASES - named.length))];
 }
 
 export function extraHostsOf({ report }: Translation, { services }: Machine): readonly string[] {

@@ -2,6 +2,7 @@
 import type { StackService } from "#gen/api/blixard/v1/stack_pb.ts";
 import { formatDuration, parseSize } from "#base/quantity.ts";
 import { DATA_LABEL, SERVICE_LABEL } from "#model/compose-labels.ts";
+import { joinVolume } from "#model/vm/vm-disk.ts";
 import { FOREIGN_VOLUMES } from "#model/vm/program-data.ts";
 import { vmFields } from "#model/vm/vm-fields.ts";
 import { isOnEveryMachine } from "#model/vm/vm-network.ts";
@@ -261,10 +262,9 @@ function addPrograms(
 ): void {
   const { services } = machine;
   const [main] = services;
-  const volumes = new Map(services.map((service) => [service, volumesOf(translation, mounts.get(service) ?? [])]));
-  const foreign = new Map(
-    [...volumes.values()].flatMap((own) => [...own.keys()]).map((name) => [name, `${FOREIGN_VOLUMES}/${name}`]),
-  );
+  const volumesOf = (service: Service) => (mounts.get(service) ?? []).filter((mount) => mount.kind === "volume");
+  const volumeNames = new Set(services.flatMap(volumesOf).map(({ name }) => name));
+  const foreign = Array.from(volumeNames, (name) => ({ name, path: `${FOREIGN_VOLUMES}/${name}` }));
   const patiencesMs: number[] = [];
   const modes: string[] = [];
   for (const service of services) {
@@ -276,15 +276,12 @@ function addPrograms(
     addProgram(translation, service, [...(mounts.get(service) ?? []), ...grants.files], own);
     addVariables(translation, value, own);
     own.set("start_after", planStartOrder(machine, service), valueAt(value, "depends_on"));
-    const asked = [...(volumes.get(service) ?? [])];
+    const asked = volumesOf(service);
+    const held = foreign.filter((volume) => !asked.some((mount) => mount.name === volume.name));
     // A further program without any would get all of them, at the paths of the main one.
-    const mounted =
-      service === main ? new Map([...foreign, ...asked]) : asked.length > 0 ? asked : foreign.entries().take(1);
-    own.set(
-      "volumes",
-      Array.from(mounted, ([volume, path]) => `${volume}:${path}`),
-      valueAt(value, "volumes"),
-    );
+    const mounted = service === main ? [...asked, ...held] : asked.length > 0 ? asked : foreign.slice(0, 1);
+    const inOrder = [...volumeNames].flatMap((volume) => mounted.filter((mount) => mount.name === volume));
+    own.set("volumes", (service === main ? inOrder : mounted).map(joinVolume), valueAt(value, "volumes"));
     if (role === "server" && (kind === "vm" || service !== main) && restartsAlways(value)) own.set("restart", "always");
     if (role === "server") patiencesMs.push(addCheck(translation, service, own));
     // The VM is ready when each program has passed its check or has completed.
@@ -311,17 +308,4 @@ function refuseKeysOfGroups({ report }: Translation, keys: readonly (readonly [s
     const advice = "Remove the key, or put the folder under tmpfs.";
     report.refuse(value, `only a group has this key, and a service with data in ${path} is a single VM. ${advice}`);
   }
-}
-
-/** Returns the path of each volume. */
-function volumesOf({ report }: Translation, mounts: readonly Mount[]): ReadonlyMap<string, string> {
-  const paths = new Map<string, string>();
-  for (const mount of mounts) {
-    if (mount.kind === "volume" && paths.getOrInsert(mount.name, mount.path) !== mount.path)
-      report.refuse(
-        mount.origin,
-        `the service also mounts this at ${paths.get(mount.name)}, and a volume has one path. Use two volumes.`,
-      );
-  }
-  return paths;
 }

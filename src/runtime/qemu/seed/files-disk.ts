@@ -7,7 +7,10 @@ import { BlixardError } from "#base/errors.ts";
 import { createArchiveCipher, packEntries } from "#image/formats/mount-archive.ts";
 import type { MaterializedImage } from "#model/image/image.ts";
 import type { FileMount } from "#model/vm/vm-files.ts";
+import type { PackedFiles } from "../../guest/plan-mounts.ts";
 
+/** A guest has this disk from its boot on. */
+export const FILES_DISK = { serial: "blixard-files" } as const;
 const READ_BYTES = 2 ** 20;
 
 function packInline({ entries }: FileMount): Buffer {
@@ -17,6 +20,16 @@ function packInline({ entries }: FileMount): Buffer {
 
 export function packedBytesOf(mount: FileMount): number {
   return mount.archive?.sizeBytes ?? packInline(mount).length;
+}
+
+/** Says where `readFilesDisk` puts each of them. */
+export function listPackedFiles(mounts: readonly FileMount[]): readonly PackedFiles[] {
+  let endBytes = 0;
+  return mounts.map((mount) => {
+    const [offsetBytes, sizeBytes] = [endBytes, packedBytesOf(mount)];
+    endBytes += sizeBytes;
+    return { mount, offsetBytes, sizeBytes };
+  });
 }
 
 export async function* readFilesDisk(mounts: readonly FileMount[], image: MaterializedImage): AsyncGenerator<Buffer> {
