@@ -42,7 +42,6 @@ static bool find_original(char original[static PATH_MAX]) {
 static void fill(const char *folder, char **words) {
   char original[PATH_MAX], partial[PATH_MAX], complete[PATH_MAX], lost[PATH_MAX], from[PATH_MAX], to[PATH_MAX];
   bool has_original = find_original(original), is_new = !exists(folder);
-  if (!exists(target) && (make_path(target, S_IFDIR), sys(access, target, W_OK) == 0)) copy_owner(original, target);
   if (is_new) make_path(folder, S_IFDIR), sys(rmdir, JOIN(lost, words[1], "/lost+found"));
   JOIN(complete, folder, "/.blixard-complete");
   remove_tree(JOIN(partial, folder, "/.blixard-partial"));
@@ -56,6 +55,7 @@ static void fill(const char *folder, char **words) {
     if (equal(words[5], "running")) require_unused(words[0], words[1], "after-copy");
     must(sys(rename, partial, complete));
   }
+  if (!exists(target) && (make_path(target, S_IFDIR), sys(access, target, W_OK) == 0)) copy_owner(original, target);
   struct directory entries;
   if (open_directory(&entries, complete), entries.file < 0) return;
   sys(rmdir, lost);

@@ -52,7 +52,10 @@ describe("a volume", { skip: skipWithoutRoot() }, () => {
     using guest = await startGuest("data", "more");
     guest.onDisk("data", "touch lost+found/17");
     boot(guest, { settings: { volumes: ["data:/data", "more:/srv/more"], user: "web" } });
-    assert.equal(guest.shell(MAIN, "find /data /srv/more -mindepth 1 -type f; stat -c %u:%g /srv/more"), "/data/lost+found/17\n1000:1001");
+    assert.equal(
+      guest.shell(MAIN, "find /data /srv/more -mindepth 1 -type f; stat -c %u:%g /srv/more"),
+      "/data/lost+found/17\n1000:1001",
+    );
   });
 
   it("is filled completely after a crash during the copy, or while its files were moved into place", async () => {
@@ -60,7 +63,10 @@ describe("a volume", { skip: skipWithoutRoot() }, () => {
     guest.onDisk("data", "mkdir .blixard-partial; touch .blixard-partial/half");
     guest.onDisk("logs", "mkdir -m 1777 .blixard-complete; touch moved .blixard-complete/waiting");
     boot(guest, { settings: { volumes: ["data:/data", "logs:/logs"] } });
-    assert.equal(guest.shell(MAIN, "ls -A /data | xargs; ls -A /logs | xargs; stat -c %a /logs"), ".seed link logs same\nmoved waiting\n1777");
+    assert.equal(
+      guest.shell(MAIN, "ls -A /data | xargs; ls -A /logs | xargs; stat -c %a /logs"),
+      ".seed link logs same\nmoved waiting\n1777",
+    );
   });
 
   it("says when the image's files do not fit, and does not count as filled", async () => {
@@ -74,7 +80,10 @@ describe("a volume", { skip: skipWithoutRoot() }, () => {
 
   it("from Windows or macOS goes to the program's user, or for root to the owner of the image's folder", async () => {
     using guest = await startGuest();
-    for (const [user, owner] of [["web", "1000:1001"], ["root", "999:77"]] as const) {
+    for (const [user, owner] of [
+      ["web", "1000:1001"],
+      ["root", "999:77"],
+    ] as const) {
       guest.onDisk("data", "touch rows .blixard-unowned; chown -R 0:0 .");
       boot(guest, { settings: { volumes: ["data:/data"], user } });
       assert.equal(guest.shell(MAIN, "ls -A /data; stat -c %u:%g /data /data/rows"), `rows\n${owner}\n${owner}`);
@@ -99,14 +108,22 @@ describe("a volume", { skip: skipWithoutRoot() }, () => {
     boot(guest, { settings: { volumes: ["data:/data:ro", "logs:/data/inner"], programs } });
     assert.equal(guest.shell("/roots/writer", "echo written >/out/file"), "");
     for (const root of [MAIN, "/roots/heir"])
-      assert.match(guest.shell(root, "cat /data/file; touch /data/inner/x /data/file"), /^written\n[^\n]*Read-only file system$/);
+      assert.match(
+        guest.shell(root, "cat /data/file; touch /data/inner/x /data/file"),
+        /^written\n[^\n]*Read-only file system$/,
+      );
   });
 
   it("gives each program only its subpath, which may be missing, a file, or a link that stays inside", async () => {
     using guest = await startGuest("data");
     guest.onDisk("own", IMAGE);
     const programs = [{ name: "whole", volumes: ["data:/data"] }];
-    const volumes = ["data:/x:subpath=logs,ro", "data:/y:subpath=new/deep", "data:/etc/seed:subpath=.seed", "data:/z:subpath=link"];
+    const volumes = [
+      "data:/x:subpath=logs,ro",
+      "data:/y:subpath=new/deep",
+      "data:/etc/seed:subpath=.seed",
+      "data:/z:subpath=link",
+    ];
     boot(guest, { settings: { volumes, programs, user: "web" } });
     const seen = guest.shell(MAIN, "ls /x /z | xargs; cat /etc/seed; touch /y/file; stat -c %u /y; touch /x/file");
     assert.match(seen, /^\/x: first \/z:\nseed\n1000\n.*Read-only file system$/);
@@ -117,16 +134,22 @@ describe("a volume", { skip: skipWithoutRoot() }, () => {
     using guest = await startGuest("data", "logs", "more");
     boot(guest, { settings: { volumes: ["logs:/a/logs"] } });
     const program = "echo $$ >/tmp/pid; echo >/started; exec /run/blixard/busybox sleep 600";
-    guest.shell("", `mkfifo ${MAIN}/started; /bin/busybox unshare -m --propagation slave /bin/busybox chroot ${MAIN} /run/blixard/busybox sh -c '${program}' >${MAIN}/tmp/open 2>&1 & cat ${MAIN}/started`);
+    guest.shell(
+      "",
+      `mkdir ${MAIN}/held; mkfifo ${MAIN}/started; /bin/busybox unshare -m --propagation slave /bin/busybox chroot ${MAIN} /run/blixard/busybox sh -c '${program}' >${MAIN}/held/open 2>&1 & cat ${MAIN}/started`,
+    );
     const inProgram = (script: string): string => guest.shell("", `cd /proc/$(cat ${MAIN}/tmp/pid)/root; ${script}`);
 
     assert.equal(attach(guest, "logs", "logs:/a/logs"), "");
-    assert.match(attach(guest, "data", "data:/data", "logs:/a/logs"), /^at \/data, it would hide logs at \/a\/logs\. It is mounted when/);
+    assert.match(
+      attach(guest, "data", "data:/data", "logs:/a/logs"),
+      /^at \/data, it would hide logs at \/a\/logs\. It is mounted when/,
+    );
     for (const [path, reason] of [
       ["/data/logs", /is the same folder as that of logs/],
       ["/var/run", /leads to \/run, which the guest itself needs/],
       ["/etc/passwd", /is not a folder/],
-      ["/tmp", /would hide \/tmp\/open, which a program uses/],
+      ["/held", /would hide \/held\/open, which a program uses/],
     ] as const)
       assert.match(attach(guest, "more", `more:${path}`, "logs:/a/logs"), reason);
 
@@ -136,7 +159,10 @@ describe("a volume", { skip: skipWithoutRoot() }, () => {
     const detach = (name: string): string => guest.attempt(planDetach(spec, diskOf(spec, name), 0)).stderr;
     assert.match(detach("logs"), /^more at \/data\/logs\/more is inside \/a\/logs\. Detach that first/);
     assert.equal(detach("more") + detach("more") + detach("logs"), "");
-    assert.equal(inProgram("grep -cE '/dev/(logs|more) ' ../mounts /proc/mounts -h"), "0\n0");
+    assert.equal(
+      guest.shell("", `grep -chE "/dev/(logs|more) " /proc/mounts /proc/$(cat ${MAIN}/tmp/pid)/mounts`),
+      "0\n0",
+    );
   });
 
   it("stays with all programs while one of them uses it", async () => {
@@ -146,23 +172,33 @@ describe("a volume", { skip: skipWithoutRoot() }, () => {
     boot(guest, container);
     guest.shell(MAIN, "cd /data/logs; /run/blixard/busybox sleep 600 >/dev/null 2>&1 &");
     const spec = specOf(container);
-    assert.match(guest.attempt(planDetach(spec, diskOf(spec, "data"), 0)).stderr, /^a program in the guest uses \/data\./);
+    assert.match(
+      guest.attempt(planDetach(spec, diskOf(spec, "data"), 0)).stderr,
+      /^a program in the guest uses \/data\./,
+    );
     assert.equal(guest.shell("/roots/other", "grep -c ' /data ' /proc/mounts"), "1");
   });
 });
 
 describe("a folder that an image declares with VOLUME", { skip: skipWithoutRoot() }, () => {
-  const version = (name: string): string => `mkdir -p var/data new; ln -s /var link; echo ${name} | tee version var/data/rows new/rows`;
+  const version = (name: string): string =>
+    `mkdir -p var/data new; ln -s /var link; echo ${name} | tee version var/data/rows new/rows`;
 
   it("stays where Blixard 0.2.0 has kept it for a further program, and moves into a volume that is added", async () => {
     using guest = await startGuest("data");
     guest.onDisk("own", "mkdir -p var/data");
     const kept = ".blixard/program-volumes/db/$(echo /var/data | md5sum | cut -c 1-32)";
-    guest.onDisk("vda", `mkdir -p ${kept} .blixard/programs/db/own/files; echo old | tee ${kept}/rows .blixard/programs/db/own/files/changed`);
+    guest.onDisk(
+      "vda",
+      `mkdir -p ${kept} .blixard/programs/db/own/files; echo old | tee ${kept}/rows .blixard/programs/db/own/files/changed`,
+    );
     const rootImage = anImage("vda", { volumes: ["/var/data"] });
     boot(guest, { rootImage, settings: { programs: [{ name: "db" }] } });
     assert.equal(guest.shell("/roots/db", "cat /var/data/rows /changed"), "old\nold");
-    boot(guest, { rootImage, settings: { volumes: ["data:/.volumes/data"], programs: [{ name: "db", volumes: ["data:/var"] }] } });
+    boot(guest, {
+      rootImage,
+      settings: { volumes: ["data:/.volumes/data"], programs: [{ name: "db", volumes: ["data:/var"] }] },
+    });
     assert.equal(guest.onDisk("data", "cat data/rows"), "old");
   });
 
@@ -185,7 +221,10 @@ describe("a folder that an image declares with VOLUME", { skip: skipWithoutRoot(
     guest.reboot();
     const next = ["/new", "/var/data"];
     assert.equal(guest.perform(planCarriage({ former: ["/link/data"], next, main: next, returns: false })), "");
-    assert.equal(guest.onDisk("vdb", "cat version var/data/rows new/rows | xargs; ls .blixard/program-volumes/main"), "vdb vda 1 2 two 2");
+    assert.equal(
+      guest.onDisk("vdb", "cat version var/data/rows new/rows | xargs; ls .blixard/program-volumes/main"),
+      "vdb vda 1 2 two 2",
+    );
   });
 
   it("is set aside with a note if the image of a new root disk does not declare it", async () => {

@@ -44,7 +44,7 @@ A file may have 1 MiB and ${MAXIMUM_YAML_DEPTH} levels, and with its aliases ${c
 | shares a volume, or has \`network_mode: service:NAME\` | [a program](../how-to/containers.md#several-programs-in-one-vm) in the VM of the first such service that has ports, a check or \`restart\`. These need different ports. That one also sees the others' volumes, in \`/.volumes\` |
 | another one waits for with \`service_completed_successfully\` | a [job](../how-to/jobs.md). If it shares a volume, it is a program that runs at each start of the VM |
 
-The service \`db\` of the Compose project \`shop\` runs as \`shop-db\`, and is \`db\` in the network and in \`logs\`. **Set \`name\`** if several people apply the file. [Stacks](../explanation/stacks.md) explains how a file without it is recognised.
+The service \`db\` of the Compose project \`shop\` runs as \`shop-db\`, and is \`db\` in the network and in \`logs\`. In the network, it is also \`shop-db-1\`, or its \`container_name\`. **Set \`name\`** if several people apply the file. [Stacks](../explanation/stacks.md) explains how a file without it is recognised.
 
 ## Images
 

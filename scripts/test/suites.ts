@@ -132,7 +132,11 @@ export const SUITES: readonly Suite[] = [
   { ...CI, files: filesIn("test/e2e", ...END_TO_END_IN_CI) },
   { ...CI, files: filesIn("test/e2e", "cli-process"), needs: ["shells"] },
   { ...LONG, files: filesIn("test/e2e", "vm-ssh"), needs: ["ssh-guest"] },
-  { ...LONG, files: filesIn("test/e2e", "debian-images"), needs: ["mmdebstrap", "nginx-image", "postgres-image"] },
+  {
+    ...LONG,
+    files: filesIn("test/e2e", "debian-images", "official-images"),
+    needs: ["mmdebstrap", "nginx-image", "postgres-image"],
+  },
   { ...LONG, files: ["test/e2e/**"] },
   { ...CI, files: ["test/fixtures/**"], needs: ["etcd-versions"] },
 

@@ -131,7 +131,8 @@ export function estimateVmBytes({ intent, placement, status }: Vm): number {
   for (const { path } of spec.files) bytes += 12 + 3 * path.length;
   bytes += spec.cpu.length + (spec.programs.length === 0 ? 0 : 3 * JSON.stringify(spec.programs).length);
   bytes += spec.commandLine.length + spec.hostname.length + spec.disks.length * 40 + status.publishedPorts.length * 40;
-  for (const { path = "", mounts = "" } of volumesOf({ intent, placement })) bytes += 2 * (path.length + mounts.length) + 100;
+  for (const { path = "", mounts = "" } of volumesOf({ intent, placement }))
+    bytes += 2 * (path.length + mounts.length) + 100;
   for (const key of spec.sshKeys) bytes += 4 + 3 * key.length;
   for (const [key, value] of Object.entries(spec.labels)) bytes += 8 + key.length + 3 * value.length;
   bytes += 3 * (status.message.length + (status.lastExit?.detail.length ?? 0));

@@ -205,7 +205,10 @@ function mountFromMessage(message: FileMountMessage) {
   const entries = message.entries.map((entry) => {
     const { name, kind, mode, content, checksum, sizeBytes, owner } = entry;
     const described = (checksum !== "" || sizeBytes !== 0n) && { checksum, sizeBytes: Number(sizeBytes) };
-    return keepUnknown({ name, kind, mode, content: base64Encode(content), ...described, ...(owner && { owner }) }, entry);
+    return keepUnknown(
+      { name, kind, mode, content: base64Encode(content), ...described, ...(owner && { owner }) },
+      entry,
+    );
   });
   const { path, readOnly, archive: stored, sender } = message;
   const archive = stored && keepUnknown({ digest: stored.digest, sizeBytes: Number(stored.sizeBytes) }, stored);

@@ -61,7 +61,11 @@ export class HostGuest implements Disposable {
   enter(argv: readonly string[], input?: Buffer): Outcome {
     const own = `/proc/${this.#holder.pid}/ns`;
     const namespaces = [`--mount=${own}/mnt`, `--pid=${own}/pid_for_children`, `--net=${own}/net`, `--uts=${own}/uts`];
-    const { status, stdout, stderr } = spawnSync("nsenter", [...namespaces, ...argv], { input, encoding: "utf8", timeout: DEADLINE_MS });
+    const { status, stdout, stderr } = spawnSync("nsenter", [...namespaces, ...argv], {
+      input,
+      encoding: "utf8",
+      timeout: DEADLINE_MS,
+    });
     return { code: status, stdout, stderr };
   }
 

@@ -13,7 +13,10 @@ import { packEntries } from "#image/formats/mount-archive.ts";
 import type { HostGuest } from "./host-guest.ts";
 
 /** Its disk has its name. The image of the root disk is called `vda`. */
-export function anImage(name: string, config: Partial<RootImage["config"]> = {}): RootImage & { readonly name: string } {
+export function anImage(
+  name: string,
+  config: Partial<RootImage["config"]> = {},
+): RootImage & { readonly name: string } {
   const defaults = { user: "0", workingDirectory: "/", volumes: [], exposedPorts: [] };
   return { name, digest: `sha256:${hash("sha256", name)}`, config: { ...defaults, ...config } };
 }
@@ -52,7 +55,8 @@ export function planOf(container: Container): RootsPlan {
 /** Gives the guest what a plan expects of the node and of the agent. */
 function provide(guest: HostGuest, container: Container): RootsPlan {
   const plan = planOf(container);
-  for (const name of plan.programs.keys()) mkdirSync(guest.pathOf(`guest/run/agent/programs/${name}`), { recursive: true });
+  for (const name of plan.programs.keys())
+    mkdirSync(guest.pathOf(`guest/run/agent/programs/${name}`), { recursive: true });
   const archives = specOf(container).files.flatMap(({ entries }) => [
     ...packEntries(entries.map((entry) => ({ ...entry, bytes: Buffer.from(entry.content, "base64") }))),
   ]);

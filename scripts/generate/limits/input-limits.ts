@@ -62,7 +62,13 @@ import { traceSearchLimits } from "#model/telemetry/trace-search.ts";
 import { MAXIMUM_SSH_KEYS, MAXIMUM_UNPACKED_USER_DATA_BYTES, MAXIMUM_USER_DATA_BYTES } from "#model/vm/cloud-init.ts";
 import { MAXIMUM_EGRESS_RANGES } from "#model/vm/egress-ranges.ts";
 import { MAXIMUM_COMMAND_BYTES } from "#model/vm/guest-command.ts";
-import { diskSizeLimits, MAXIMUM_DISK_NAME_LENGTH, MAXIMUM_DISKS, MINIMUM_MOUNTED_BYTES } from "#model/vm/vm-disk.ts";
+import {
+  diskSizeLimits,
+  MAXIMUM_DISK_NAME_LENGTH,
+  MAXIMUM_DISKS,
+  MAXIMUM_VOLUME_MOUNTS,
+  MINIMUM_MOUNTED_BYTES,
+} from "#model/vm/vm-disk.ts";
 import { MAXIMUM_TERMS, MAXIMUM_VARIABLES, MAXIMUM_WORDS, MAXIMUM_WORDS_LENGTH } from "#model/vm/vm-field-kinds.ts";
 import { vmFields } from "#model/vm/vm-fields.ts";
 import { MAXIMUM_MOUNTED_BYTES, MAXIMUM_MOUNTED_FILES, MAXIMUM_MOUNTS } from "#model/vm/vm-files.ts";
@@ -129,6 +135,7 @@ export const inputLimits: readonly Table[] = [
       ["vCPUs", figures`${vcpus.minimum} to ${vcpus.maximum}`],
       ["memory", figures`${size(memoryBytes.minimum)} to ${size(memoryBytes.maximum)}; an image may need more`],
       ["disks and volumes, beside the root disk", MAXIMUM_DISKS],
+      ["mounts of volumes, for each program", MAXIMUM_VOLUME_MOUNTS],
       [
         "size of each",
         figures`${size(diskSizeLimits.minimum)} to ${size(diskSizeLimits.maximum)}; with a path at least ${size(MINIMUM_MOUNTED_BYTES)}`,

@@ -55,7 +55,10 @@ function hasChanged({ source }: FileMount, cause?: unknown): BlixardError {
   });
 }
 
-export async function* archiveMessagesOf({ source = "", archive, sender, entries: [whole] }: FileMount, operationId: string) {
+export async function* archiveMessagesOf(
+  { source = "", archive, sender, entries: [whole] }: FileMount,
+  operationId: string,
+) {
   if (archive === undefined || whole === undefined) return;
   const files = [{ role: ImageFileRole.FILES, sizeBytes: BigInt(archive.sizeBytes) }];
   yield { message: { case: "header", value: { files, operationId } } } as const;

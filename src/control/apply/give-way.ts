@@ -5,7 +5,14 @@ import { refuseBusyVolumes } from "#disks/volumes/busy-volumes.ts";
 import { claimOfVolume } from "#kinds/declared/vm-links.ts";
 import { statusOfVolume, volumeKind } from "#kinds/declared/volume.ts";
 import type { Vm, VmIntent, VmSpec } from "#model/vm/vm.ts";
-import { describeMounts, isMountedAlike, joinVolume, mountsOfDisk, namedVolumes, splitVolume } from "#model/vm/vm-disk.ts";
+import {
+  describeMounts,
+  isMountedAlike,
+  joinVolume,
+  mountsOfDisk,
+  namedVolumes,
+  splitVolume,
+} from "#model/vm/vm-disk.ts";
 import { isStopped, isSuspended, wantedSettings } from "#model/vm/vm-intent.ts";
 import { differingFields } from "#model/vm/vm-update.ts";
 import { hasArrived, volumesOf } from "#disks/rules/vm-volumes.ts";
@@ -137,7 +144,9 @@ function keptSpec(before: VmSpec, next: VmSpec): VmSpec {
   if (before.network.kind !== "user") return { ...spec, readyPort: 0, network: { kind: "none" } };
   const wantedPorts = publishedPortsOf(next.network);
   const ports = before.network.ports.filter(({ hostAddress, hostPort, protocol }) =>
-    wantedPorts.some((port) => port.hostAddress === hostAddress && port.hostPort === hostPort && port.protocol === protocol),
+    wantedPorts.some(
+      (port) => port.hostAddress === hostAddress && port.hostPort === hostPort && port.protocol === protocol,
+    ),
   );
   return { ...spec, readyPort: 0, network: { ...before.network, ports } };
 }

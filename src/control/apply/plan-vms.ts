@@ -170,7 +170,10 @@ function planCreation(
   const next = { ...settings, id: vmIdOf(pathOf(target)), project: target.project };
   refuseBusyVolumes(planning.view, undefined, next);
   requireMountOptions(planning.view, undefined, values);
-  const volumes = namedVolumes(values.volumes).map((mounted) => ({ ...findWantedVolume(planning.planned, next, mounted.name, givesWayIn(planning)), ...mounted }));
+  const volumes = namedVolumes(values.volumes).map((mounted) => ({
+    ...findWantedVolume(planning.planned, next, mounted.name, givesWayIn(planning)),
+    ...mounted,
+  }));
   for (const volume of volumes) requireMountableSize("volume", volume);
   const { template, stopped } = declared;
   const vm = {

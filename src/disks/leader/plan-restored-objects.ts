@@ -88,7 +88,9 @@ export function planVolumesOfVm(view: StoreView, { volumes: wanted = [], spec }:
 
   for (const volume of wanted) {
     const name = findName(volume);
-    (name === undefined ? missing : volumes).push(...mountsOfDisk({ ...volume, name: name ?? volume.name }).map(joinVolume));
+    (name === undefined ? missing : volumes).push(
+      ...mountsOfDisk({ ...volume, name: name ?? volume.name }).map(joinVolume),
+    );
   }
   return { volumes: volumes.toSorted(), missing, restored };
 }

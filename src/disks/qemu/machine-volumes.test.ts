@@ -49,7 +49,10 @@ test("a guest may fill a new disk for as long as it writes to it, and is given u
   } as unknown as GuestChannel;
   const execute = async () => [{ qdev: nodeOfDisk(plain.name), stats: { wr_bytes: writtenBytes } }];
   const volumes = createMachineVolumes(anInstanceNote({ expectsAgent: true }), execute, clock);
-  const givenUp = assert.rejects(tellGuest({ guest, volumes }, clock, "add", { disk: { ...plain, path: "/data" }, spec }), /progress/);
+  const givenUp = assert.rejects(
+    tellGuest({ guest, volumes }, clock, "add", { disk: { ...plain, path: "/data" }, spec }),
+    /progress/,
+  );
   for (let minute = 0; minute < 60; minute++) {
     writtenBytes += 2 ** 20;
     await clock.advance(60_000);
@@ -71,9 +74,15 @@ test("a guest of Blixard 0.2.0 mounts a disk with its own script, but never one 
       return { stdin, stdout, stderr, exit, [Symbol.dispose]: () => undefined };
     },
   } as unknown as GuestChannel;
-  const machine = { guest, volumes: createMachineVolumes(anInstanceNote({ expectsAgent: true }), async () => [], clock) };
+  const machine = {
+    guest,
+    volumes: createMachineVolumes(anInstanceNote({ expectsAgent: true }), async () => [], clock),
+  };
   const disk = { ...plain, path: "/data" };
-  await assert.rejects(tellGuest(machine, clock, "add", { disk: { ...disk, mounts: "/data:ro" }, spec }), /restart the VM/);
+  await assert.rejects(
+    tellGuest(machine, clock, "add", { disk: { ...disk, mounts: "/data:ro" }, spec }),
+    /restart the VM/,
+  );
   await tellGuest(machine, clock, "add", { disk, spec });
   assert.deepEqual(commands.slice(1), ["/bin/blixard-agent steps", "/bin/blixard-disks add data:0:/data"]);
 });

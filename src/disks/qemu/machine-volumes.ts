@@ -207,13 +207,21 @@ interface Outcome {
   readonly message: string;
 }
 
-async function runOutside(guest: GuestChannel, argv: readonly string[], input: Buffer | undefined, signal: AbortSignal): Promise<Outcome> {
+async function runOutside(
+  guest: GuestChannel,
+  argv: readonly string[],
+  input: Buffer | undefined,
+  signal: AbortSignal,
+): Promise<Outcome> {
   using program = await guest.run({ argv, isOutsideContainer: true }, signal);
   // A program may end without reading its input. Its exit code then says why.
   program.stdin.on("error", () => undefined).end(input);
   program.stdout.resume();
   let message = "";
-  program.stderr.on("data", (data: Buffer) => (message = `${message}${data.toString()}`.slice(0, MAXIMUM_MESSAGE_LENGTH)));
+  program.stderr.on(
+    "data",
+    (data: Buffer) => (message = `${message}${data.toString()}`.slice(0, MAXIMUM_MESSAGE_LENGTH)),
+  );
   const exit = await program.exit;
   return { code: exit.kind === "exited" ? exit.code : 1, message };
 }

@@ -23,7 +23,13 @@
  * An own disk (`--disk`) is a volume that ends with its VM. It arrives empty and never leaves, so it needs no object.
  */
 import { newDiskSetId } from "./disk-set.ts";
-import { type DiskVolume, isMountedAlike, type VmDisk, type VolumeReport, type WantedVolume } from "#model/vm/vm-disk.ts";
+import {
+  type DiskVolume,
+  isMountedAlike,
+  type VmDisk,
+  type VolumeReport,
+  type WantedVolume,
+} from "#model/vm/vm-disk.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm, VmIntent, VmSpec, VmStatus } from "#model/vm/vm.ts";
 import { livenessWarningOf } from "#model/liveness/liveness.ts";

@@ -19,8 +19,12 @@ export function requireMountOptions(view: NodeView, before: Mounting | undefined
   if (!hasMountOptions(next) || (before !== undefined && hasMountOptions(before))) return;
   const old = view.nodes().find((node) => node.removed !== true && !hasFeature(node, "mountOptions"));
   if (old === undefined) return;
-  throw new BlixardError("VERSION_UNSUPPORTED", `node ${old.id} has an earlier release, which only mounts whole volumes, once and writable`, {
-    field: "spec.volumes",
-    hint: "Upgrade all nodes first.",
-  });
+  throw new BlixardError(
+    "VERSION_UNSUPPORTED",
+    `node ${old.id} has an earlier release, which only mounts whole volumes, once and writable`,
+    {
+      field: "spec.volumes",
+      hint: "Upgrade all nodes first.",
+    },
+  );
 }

@@ -114,10 +114,14 @@ function describeDifferences(one: ListedFile, other: ListedFile): readonly strin
   // The entries of an open folder have their own lines.
   const isCompared = one.kind !== "folder" || other.kind !== "folder" || one.isClosed || other.isClosed;
   // The checksum of a whole mount also covers its owner.
-  const hidesContent = one.name === "" && one.owner !== other.owner && one.content === other.content && sizeOf(one) === sizeOf(other);
+  const hidesContent =
+    one.name === "" && one.owner !== other.owner && one.content === other.content && sizeOf(one) === sizeOf(other);
   return [
     one.kind !== other.kind && `${one.kind} → ${other.kind}`,
-    isCompared && contentOf(one) !== contentOf(other) && !hidesContent && `other content, ${sizeOf(one)} → ${sizeOf(other)} bytes`,
+    isCompared &&
+      contentOf(one) !== contentOf(other) &&
+      !hidesContent &&
+      `other content, ${sizeOf(one)} → ${sizeOf(other)} bytes`,
     one.mode !== other.mode && `mode ${one.mode.toString(8)} → ${other.mode.toString(8)}`,
     one.owner !== other.owner && `owner ${one.owner ?? ROOT_OWNER} → ${other.owner ?? ROOT_OWNER}`,
     one.readOnly !== other.readOnly && (other.readOnly ? "read-only" : "writable"),

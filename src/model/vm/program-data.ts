@@ -113,7 +113,11 @@ export function mountsOfPrograms(settings: MountSettings): ReadonlyMap<string, r
   const all = [...namedVolumes(volumes), ...disks];
   function storageOf(name: string): Storage | undefined {
     const own = disks.find((disk) => disk.name === name);
-    return own === undefined ? { kind: "volume", name } : own.kind === "persistent" ? { kind: "disk", name } : undefined;
+    return own === undefined
+      ? { kind: "volume", name }
+      : own.kind === "persistent"
+        ? { kind: "disk", name }
+        : undefined;
   }
   const complete = (mounted: readonly VolumeMount[], inMemory: readonly string[]): readonly DataMount[] => [
     ...mounted

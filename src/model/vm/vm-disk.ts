@@ -48,7 +48,8 @@ export interface DiskVolume {
 }
 
 /** A name in `spec.volumes` meant this volume when the user gave it. */
-export interface WantedVolume extends Pick<VmDisk, "name" | "path" | "mounts" | "sizeBytes">, Pick<DiskVolume, "id" | "copies"> {}
+export interface WantedVolume
+  extends Pick<VmDisk, "name" | "path" | "mounts" | "sizeBytes">, Pick<DiskVolume, "id" | "copies"> {}
 
 /** A node says what it has done about one state of a volume. */
 export interface VolumeReport extends Pick<DiskVolume, "id" | "nextSetId" | "state">, Pick<VmDisk, "sizeBytes"> {

@@ -207,7 +207,8 @@ export const vmFields = {
     ...wordsField({
       title: "Volumes",
       change: "at-once",
-      summary: "Volume to attach as a disk. With a path, a container image gets it formatted once and mounted there. The options are ro and subpath=FOLDER",
+      summary:
+        "Volume to attach as a disk. With a path, a container image gets it formatted once and mounted there. The options are ro and subpath=FOLDER",
       option: "volume",
       placeholder: "NAME[:PATH[:OPTIONS]]",
       mayBeSingle: true,

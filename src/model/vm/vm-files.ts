@@ -61,7 +61,9 @@ export const TOO_MUCH_HINT = `A VM may mount ${formatSize(MAXIMUM_MOUNTED_BYTES)
 
 /** Linux reserves the highest number. */
 const isOwner = (text: unknown): text is string =>
-  typeof text === "string" && /^(?:0|[1-9]\d{0,9}):(?:0|[1-9]\d{0,9})$/.test(text) && text.split(":").every((id) => Number(id) < 2 ** 32 - 1);
+  typeof text === "string" &&
+  /^(?:0|[1-9]\d{0,9}):(?:0|[1-9]\d{0,9})$/.test(text) &&
+  text.split(":").every((id) => Number(id) < 2 ** 32 - 1);
 
 const compare = (left: string, right: string): number => (left < right ? -1 : 1);
 
@@ -162,7 +164,13 @@ function parseMount(mount: Readonly<Record<string, unknown>>, field: string): Fi
   const { sender } = mount;
   if (sender !== undefined && sender !== UNKNOWN_SENDER && !isOwner(sender))
     throw invalid(`${field}.sender`, `${describe(sender)} is not an owner`, "Give two numbers, such as 1000:1000.");
-  return { path, readOnly: mount["readOnly"] === true, entries, ...(archive && { archive }), ...(sender && { sender }) };
+  return {
+    path,
+    readOnly: mount["readOnly"] === true,
+    entries,
+    ...(archive && { archive }),
+    ...(sender && { sender }),
+  };
 }
 
 const isSize = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
@@ -186,7 +194,8 @@ function parseEntry(entry: Readonly<Record<string, unknown>>, isArchived: boolea
     if (fits && (hasChecksum || checksum === undefined) && (owner === undefined || isOwner(owner)))
       return { name, kind, mode, content, ...(owner && { owner }), ...(hasChecksum && { checksum, sizeBytes }) };
   }
-  const hint = "Give a relative name, the kind file, folder or link, a mode up to 0777, maybe an owner such as 999:999, and for a link its target.";
+  const hint =
+    "Give a relative name, the kind file, folder or link, a mode up to 0777, maybe an owner such as 999:999, and for a link its target.";
   throw invalid(field, "this is not a valid entry", hint);
 }
 

@@ -30,7 +30,8 @@ export const programFields = {
   volumes: {
     ...wordsField({
       title: "Volumes",
-      summary: "Volume or disk of the VM that the program mounts, maybe at another path, read-only (:ro) or with a subpath",
+      summary:
+        "Volume or disk of the VM that the program mounts, maybe at another path, read-only (:ro) or with a subpath",
       otherwise: "the mounts of the VM",
       mayBeSingle: true,
       pattern: /^/,

@@ -9,7 +9,16 @@ import type { VmDisk, VolumeMount } from "#model/vm/vm-disk.ts";
 import { type FileMount, UNKNOWN_SENDER } from "#model/vm/vm-files.ts";
 import { mountsOfProgram, type VmProgram } from "#model/vm/vm-programs.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
-import { deviceOf, deviceOfVolume, FILES_IN_MEMORY, FILES_ON_DISK, folderOfDisk, type GuestDisk, ROOT_DISK, rootOf } from "./guest-layout.ts";
+import {
+  deviceOf,
+  deviceOfVolume,
+  FILES_IN_MEMORY,
+  FILES_ON_DISK,
+  folderOfDisk,
+  type GuestDisk,
+  ROOT_DISK,
+  rootOf,
+} from "./guest-layout.ts";
 import { inOrder, type RootStep, unless } from "./root-steps.ts";
 
 /** The kernel's numbers for the options of `mount` that are not those of a file system. */
@@ -31,7 +40,9 @@ export function outerFirst(steps: readonly RootStep[]): readonly RootStep[] {
 export function planTmpfs(text: string): RootStep {
   const { path, options } = parseTmpfs(text);
   const flags = new Map<string, number>(Object.entries(MOUNT_FLAGS));
-  const { values = [], words = [] } = Object.groupBy(options.split(","), (each) => (each.includes("=") ? "values" : "words"));
+  const { values = [], words = [] } = Object.groupBy(options.split(","), (each) =>
+    each.includes("=") ? "values" : "words",
+  );
   const sum = words.reduce((set, word) => {
     const opposite = OPPOSITES[word] ?? (word.startsWith("no") ? word.slice(2) : `no${word}`);
     return (set & ~(flags.get(opposite) ?? 0)) | (flags.get(word) ?? 0);
@@ -65,7 +76,10 @@ export function findDisks(disks: readonly GuestDisk[]): readonly RootStep[] {
 /** A disk that cannot grow stays usable. The node asks again when the guest is ready, and reports it then. */
 export function mountDisk({ name }: Pick<VmDisk, "name">): readonly RootStep[] {
   const [folder, device] = [folderOfDisk(name), deviceOfVolume(name)];
-  return [...unless("mounted", folder, [["mount-new", folder, device, "ext4", "0", "discard"]]), ["grow-disk", folder, device, ""]];
+  return [
+    ...unless("mounted", folder, [["mount-new", folder, device, "ext4", "0", "discard"]]),
+    ["grow-disk", folder, device, ""],
+  ];
 }
 
 /** Gives a running guest a volume, or lets its file system grow. @param disk has a path */
@@ -139,7 +153,8 @@ export interface PackedFiles {
 /** Equal files are not unpacked again for a later plan. @param context has all that decides about their owners */
 export function folderOfFiles({ mount, sizeBytes }: PackedFiles, context: readonly string[]): string {
   const { path, readOnly, sender, archive, entries } = mount;
-  const content = archive?.digest ?? entries.map(({ name, kind, mode, owner, content }) => [name, kind, mode, owner, content]);
+  const content =
+    archive?.digest ?? entries.map(({ name, kind, mode, owner, content }) => [name, kind, mode, owner, content]);
   const key = hash("sha256", JSON.stringify([path, readOnly, sender, content, context])).slice(0, KEY_DIGITS);
   return `${sizeBytes > LARGEST_MOUNT_IN_MEMORY_BYTES ? `${ROOT_DISK}${FILES_ON_DISK}` : FILES_IN_MEMORY}/${key}`;
 }
@@ -158,7 +173,12 @@ export function unpackFiles({ offsetBytes }: PackedFiles, folder: string, disk: 
  * A database starts as root, and continues as the owner of its data. So that user gets files whose owner is unknown.
  * @param dataFolder is the first `VOLUME` of the image
  */
-export function planFiles({ readOnly, sender = ROOT_OWNER }: FileMount, path: string, folder: string, dataFolder = ""): RootStep {
+export function planFiles(
+  { readOnly, sender = ROOT_OWNER }: FileMount,
+  path: string,
+  folder: string,
+  dataFolder = "",
+): RootStep {
   const owners = sender === UNKNOWN_SENDER ? (["", dataFolder] as const) : ([sender, ""] as const);
   return inOrder(["mount-files", path, `${folder}/mount`, readOnly ? "ro" : "rw", ...owners]);
 }

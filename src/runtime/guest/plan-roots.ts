@@ -89,6 +89,8 @@ const SYSCTLS = {
   "fs/file-max": "1048576",
   // Elasticsearch, OpenSearch and SonarQube refuse to start with less than 262144.
   "vm/max_map_count": "1048576",
+  // Redis asks for this. And on a large host, a container may reserve more memory than its limit lets it use.
+  "vm/overcommit_memory": "1",
 };
 /** Many images write their logs to /dev/stdout, and bash needs /dev/fd. */
 const DEVICE_LINKS = { fd: "/proc/self/fd", stdin: "fd/0", stdout: "fd/1", stderr: "fd/2" };
@@ -224,6 +226,7 @@ function planRoot({ spec, rootImage, runs = [] }: RootsInput, program: Program):
     ...planSystemFolders(program),
     ["mount-bind", "/run/blixard", tools],
     ...planAccounts(user),
+    ...unless("exists", "/etc/mtab", [attempt(["link", `${root}/etc/mtab`, "/proc/mounts"])]),
     ...outerFirst([
       ...program.tmpfs.map(planTmpfs),
       ...volumes,
@@ -247,7 +250,9 @@ function newDataMarkOf(program: string): string {
 function planSystemFolders({ layer, shmSizeBytes }: Program): readonly RootStep[] {
   const mountNew = (path: string, type: string, options = "", flags = 0) =>
     ["mount-new", path, type, type, String(flags), options] as const;
-  const shareNames = ["hostname", "hosts"].map((name) => attempt(["share-file", "/etc", name, `${ROOT_DISK}/etc/${name}`]));
+  const shareNames = ["hostname", "hosts"].map((name) =>
+    attempt(["share-file", "/etc", name, `${ROOT_DISK}/etc/${name}`]),
+  );
   // The main program must not change the roots of the others behind the kernel's back, or find their files.
   const hide = [CHANGES, FILES_ON_DISK].map((path) => attempt(mountNew(path, "tmpfs", "", MOUNT_FLAGS.ro)));
   return [
@@ -270,7 +275,9 @@ function planSystemFolders({ layer, shmSizeBytes }: Program): readonly RootStep[
 function planAccounts(user: string): readonly RootStep[] {
   const [, uid, gid = "0"] = /^(\d+)(?::(\d+)$|:|$)/.exec(user) ?? [];
   const accounts = [["root", "0", "0"], ...(uid === undefined || uid === "0" ? [] : [[`user${uid}`, uid, gid]])];
-  return accounts.map(([name, id = "", group]) => attempt(["add-account", "/etc/passwd", id, `${name}:x:${id}:${group}::/:/bin/sh`]));
+  return accounts.map(([name, id = "", group]) =>
+    attempt(["add-account", "/etc/passwd", id, `${name}:x:${id}:${group}::/:/bin/sh`]),
+  );
 }
 
 function planCleanUp(programs: readonly Program[]): readonly RootStep[] {

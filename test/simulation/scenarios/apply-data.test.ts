@@ -45,6 +45,7 @@ for (const kind of ["vm", "group", "job"]) {
       [["old:/other"], "would no longer have volume old at /data"],
       [["old:/data/db"], "would get volume old in place of the folder db of volume old at /data/db"],
       [["old:/data", "new:/data/db"], "would get volume new in place of the folder db of volume old at /data/db"],
+      [["old:/data:subpath=db"], "would get the folder db of volume old in place of volume old at /data"],
       [[], "would no longer have volume old at /data"],
     ] as const) {
       const refusal = await refusalOf(file(...mounts), { leaveData: ["new"], swapVolumes: true });
@@ -55,6 +56,31 @@ for (const kind of ["vm", "group", "job"]) {
     const ofOtherKind = volumes("old", "new") + mounting(kind === "vm" ? "group" : "vm", ["new:/data"]);
     assert.match(await refusalOf(ofOtherKind), /db would get volume new in place of volume old/);
   });
+}
+
+for (const kind of ["vm", "group"]) {
+  scenario(
+    `the guest of a ${kind} gets other options for its volume, and more mounts of it, and back`,
+    ONE,
+    async (scene) => {
+      const { apply } = await startFiles(scene);
+      for (const mounts of [
+        ["old:/data"],
+        ["old:/data:ro"],
+        ["old:/data:ro", "old:/logs:subpath=logs"],
+        ["old:/data:ro"],
+      ]) {
+        await apply(volumes("old") + mounting(kind, mounts), { leaveData: ["old"] });
+        const { vms } = await scene.vms.listVms({});
+        const running = vms.flatMap(({ volumes: attached }) => attached).filter(({ state }) => state === "attached");
+        const expected = mounts.map((text) => text.slice("old:".length)).join(" ");
+        assert.deepEqual(
+          running.map(({ path, mounts: all }) => all || path),
+          [expected],
+        );
+      }
+    },
+  );
 }
 
 scenario("a further program keeps its data, also if its VM keeps both volumes", ONE, async (scene) => {

@@ -134,7 +134,11 @@ function isAlias(name: string): boolean {
 }
 
 /** Returns every name by which Docker would find one of the machine's services. */
-export function aliasesOf({ report, project, prefix }: Translation, machine: Machine, all: readonly Service[]): readonly string[] {
+export function aliasesOf(
+  { report, project, prefix }: Translation,
+  machine: Machine,
+  all: readonly Service[],
+): readonly string[] {
   const links = all.flatMap(({ value }) => textsOf(value, "links")).map((link) => link.split(":"));
   const aliases = machine.services.flatMap(({ name, value }) => {
     const own = [

@@ -19,12 +19,12 @@ test("services become groups, VMs, programs and jobs, in their order", () => {
   );
   assert.deepEqual(project.table("group", "shop-proxy"), {
     ...{ name: "shop-proxy", image: "shop-nginx", after: { "shop-web": "started" }, count: 2, memory: "1GiB" },
-    ...{ labels: { "compose.service": "shop-proxy" }, network: "shop", aliases: ["proxy"] },
+    ...{ labels: { "compose.service": "shop-proxy" }, network: "shop", aliases: ["proxy", "shop-proxy-1"] },
   });
   assert.deepEqual(project.table("vm", "shop-web"), {
     ...{ name: "shop-web", image: "shop-web-build", after: { "shop-migrate": "completed" }, memory: "1280MiB" },
     ...{ labels: { "compose.service": "shop-web", "compose.data": "shop" }, network: "shop", restart: "always" },
-    aliases: ["web", "mail_worker"],
+    aliases: ["web", "mail_worker", "shop-web-1", "shop-mail_worker-1"],
     volumes: ["shop-uploads:/srv", "shop-spool:/.volumes/shop-spool"],
     programs: {
       "mail-worker": { image: "shop-web-build", command: ["work"], volumes: ["shop-uploads:/in", "shop-spool:/spool"] },
@@ -183,7 +183,26 @@ test("a service reads what another one writes into a folder inside of its own mo
   const [app, media] = namesOf(project.all("volume")).map(String);
   const { volumes, programs } = project.table("vm", "shop-web");
   assert.deepEqual(volumes, [`${app}:/app`, `${media}:/app/media`]);
-  assert.deepEqual(programs, { proxy: { image: "shop-nginx", volumes: [`${media}:/media`] } });
+  assert.deepEqual(programs, { proxy: { image: "shop-nginx", volumes: [`${media}:/media:ro`] } });
+});
+
+test("a volume is read-only for the service that says so, and a service may mount several of its folders", () => {
+  const folder = (name: string): string =>
+    `{ type: volume, source: data, target: /${name}, volume: { subpath: ./${name} } }`;
+  const project = convertProject(
+    `${services(
+      "web: { image: app, container_name: front, volumes: ['data:/srv:ro'] }",
+      `worker: { image: app, volumes: [${folder("in")}, ${folder("out")}] }`,
+      "backup: { image: app, volumes_from: ['worker:ro'] }",
+    )}volumes: { data: }`,
+  );
+  const { volumes, programs, aliases } = project.table("vm", "shop-web");
+  assert.deepEqual(volumes, ["shop-data:/srv:ro"]);
+  assert.deepEqual(programs, {
+    worker: { image: "shop-app", volumes: ["shop-data:/in:subpath=./in", "shop-data:/out:subpath=./out"] },
+    backup: { image: "shop-app", volumes: ["shop-data:/in:ro,subpath=./in", "shop-data:/out:ro,subpath=./out"] },
+  });
+  assert.deepEqual(aliases, ["web", "front", "worker", "backup", "shop-worker-1", "shop-backup-1"]);
 });
 
 test("a database keeps its data without a volume in the file, unless that is in memory", () => {
