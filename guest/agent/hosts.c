@@ -64,6 +64,7 @@ static void rewrite(const char *path, const char *text) {
 void write_names(char **words) {
   static char before[MAXIMUM_HOSTS_BYTES], text[MAXIMUM_HOSTS_BYTES];
   char hosts_path[PATH_MAX], name_path[PATH_MAX], *end = text;
+  make_path(target, S_IFDIR);
   for (const char *const *path = WORDS(JOIN(hosts_path, target, "/hosts"), JOIN(name_path, target, "/hostname")); *path; path++)
     if (sys(readlink, *path, text, 1) > 0) sys(unlink, *path);
 #define APPEND(...) end += length_of(join(end, text + sizeof text - end, WORDS(__VA_ARGS__)))
@@ -76,8 +77,9 @@ void write_names(char **words) {
     for (char *at = line; after(line, "127.") && *at != 0; at++) has_localhost |= after(at, "localhost") != NULL;
   }
   if (!has_localhost) APPEND("127.0.0.1 localhost\n::1 localhost\n");
-  while (*++words != NULL) APPEND(*words, EXTRA_MARK "\n");
+  for (char **host = words + 2; *host != NULL; host++) APPEND(*host, EXTRA_MARK "\n");
   rewrite(hosts_path, text);
+  if (!equal(words[1], "own")) return;
   refresh_own_name(hosts_path);
   rewrite(name_path, JOIN(text, guest.nodename, "\n"));
 }

@@ -152,6 +152,8 @@ function planBoot({ spec }: RootsInput, programs: readonly Program[]): readonly 
     ["prune", `${ROOT_DISK}${FILES_ON_DISK}`, ""],
     ...Object.entries(DEVICE_LINKS).map(([name, target]): RootStep => ["link", `/dev/${name}`, target]),
     ...Object.entries(SYSCTLS).map(([name, value]) => writeText(`/proc/sys/${name}`, value)),
+    // A later plan leaves these alone, because a guest from a template has got others by then.
+    ...planNames("own", []),
     // A name server of the user needs the port at all addresses, and then answers at this one too.
     ...(ports.includes(DNS_PORT) ? [] : [["serve-names", DOCKER_NAME_SERVER] as const]),
   ];
@@ -174,12 +176,13 @@ function planPreparation(input: RootsInput, programs: readonly Program[]): reado
     ...programs.map(({ name, layer = "" }): RootStep => ["prune", `${changes}/${name}`, `${LAYERS}/${name}.`, layer]),
     ...programs.flatMap(mountLayers),
     ...files.flatMap((packed) => unpackFiles(packed, packed.folder, filesDisk)),
-    // All programs share the names on the root disk. The guest also starts if that is full.
-    ["use-root", ROOT_DISK],
-    attempt(["make-folder", "/etc"]),
-    attempt(["write-names", "/etc", ...hosts]),
-    ["use-root", ""],
+    ...planNames("extra", hosts),
   ];
+}
+
+/** All programs share the names on the root disk. The guest also starts if that is full. */
+function planNames(names: "own" | "extra", hosts: readonly string[]): readonly RootStep[] {
+  return [["use-root", ROOT_DISK], attempt(["write-names", "/etc", names, ...hosts]), ["use-root", ""]];
 }
 
 function imageDisksOf(programs: readonly Program[]): readonly GuestDisk[] {

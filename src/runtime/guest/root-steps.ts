@@ -44,8 +44,8 @@ type PlainStep =
   | readonly ["remove-placeholders", path: string]
   /** Adds the line, unless the list has a user with this number. */
   | readonly ["add-account", path: string, uid: string, line: string]
-  /** Writes `hostname` and `hosts` in this folder. */
-  | readonly ["write-names", path: string, ...extraHosts: string[]]
+  /** Replaces the extra hosts in this folder's `hosts`. With "own", it also writes the guest's name there and to `hostname`. */
+  | readonly ["write-names", path: string, names: "own" | "extra", ...extraHosts: string[]]
   | readonly ["serve-names", address: string]
   | readonly ["make-folder", path: string, ...octalMode: [] | [string]]
   | readonly ["link", link: string, target: string, ...kind: [] | ["hard"]]

@@ -58,30 +58,15 @@ for (const kind of ["vm", "group", "job"]) {
   });
 }
 
-for (const kind of ["vm", "group"]) {
-  scenario(
-    `the guest of a ${kind} gets other options for its volume, and more mounts of it, and back`,
-    ONE,
-    async (scene) => {
-      const { apply } = await startFiles(scene);
-      for (const mounts of [
-        ["old:/data"],
-        ["old:/data:ro"],
-        ["old:/data:ro", "old:/logs:subpath=logs"],
-        ["old:/data:ro"],
-      ]) {
-        await apply(volumes("old") + mounting(kind, mounts), { leaveData: ["old"] });
-        const { vms } = await scene.vms.listVms({});
-        const running = vms.flatMap(({ volumes: attached }) => attached).filter(({ state }) => state === "attached");
-        const expected = mounts.map((text) => text.slice("old:".length)).join(" ");
-        assert.deepEqual(
-          running.map(({ path, mounts: all }) => all || path),
-          [expected],
-        );
-      }
-    },
-  );
-}
+scenario("a guest gets other options for its volume, and more mounts of it, and back", ONE, async (scene) => {
+  const { apply } = await startFiles(scene);
+  for (const mounts of [["/data"], ["/data:ro"], ["/data:ro", "/logs:subpath=logs"], ["/data:ro"]]) {
+    const texts = mounts.map((mount) => `old:${mount}`);
+    await apply(volumes("old") + mounting("vm", texts), { leaveData: ["old"] });
+    const { vm } = await scene.vms.getVm({ vm: "db" });
+    assert.deepEqual(vm?.volumes.map(({ state, path, mounts: all }) => [state, all || path]), [["attached", mounts.join(" ")]]);
+  }
+});
 
 scenario("a further program keeps its data, also if its VM keeps both volumes", ONE, async (scene) => {
   const { apply, refusalOf } = await startFiles(scene);

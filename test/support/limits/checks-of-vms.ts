@@ -124,6 +124,7 @@ export const checksOfVms: Checks = {
   "disks and volumes, beside the root disk": [
     { what: "disks", limit: MAXIMUM_DISKS, ways: waysOfVm((count) => disksOf(count, MEBIBYTE)) },
   ],
+  "mounts of volumes, for each program": [{ file: "src/model/vm/vm-disk", title: "or if there are too many" }],
   "size of each": [
     {
       what: "most",
