@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { joinVolume, MAXIMUM_VOLUME_MOUNTS, mountsOfDisk, namedVolumes, parseVmVolumes } from "./vm-disk.ts";
-import { parseNewVmSpec } from "../image/vm-from-image.ts";
+import { parseVmSpec } from "./vm-spec.ts";
 
 test("mounts of volumes have one form and one order, and each volume knows all of its own", () => {
   const texts = parseVmVolumes(["b:/z/:subpath=./p//q/,ro", "c", "b:/a:rw", "a:/x:subpath=."], "volumes");
@@ -27,5 +27,5 @@ test("a mount is refused if its options are unknown, contradict each other, or l
     [["a:/x", "b:/y", "b:/x"], /two disks have the path \/x/],
     [Array.from({ length: MAXIMUM_VOLUME_MOUNTS + 1 }, (_, index) => `a:/${index}`), /are too many/],
   ] as const)
-    assert.throws(() => parseNewVmSpec({ spec: { image: "app", volumes } }, undefined), message);
+    assert.throws(() => parseVmSpec({ image: "app", volumes }), message);
 });
