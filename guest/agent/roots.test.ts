@@ -119,7 +119,7 @@ describe("the root of a program", { skip: skipWithoutRoot() }, () => {
     boot(guest, { rootImage });
     assert.equal(guest.shell(MAIN, "cat /etc/app.conf /app/uploads/file; ls /etc/app.d"), "image\nimage\n1\n2");
     const { stderr } = guest.attempt(
-      bootSteps(guest, { settings: { files: [{ path: "/app", entries: [file("", "")] }] } }),
+      bootSteps(guest, { settings: { files: [{ path: "/app", readOnly: true, entries: [file("", "")] }] } }),
     );
     assert.equal(stderr, "the files cannot be mounted at /app: the image has a folder there\n");
   });
@@ -132,7 +132,7 @@ describe("the root of a program", { skip: skipWithoutRoot() }, () => {
       settings: {
         volumes: ["data:/data"],
         programs: [{ name: "web" }],
-        files: [{ path: "web:/conf", entries: [file("", `${name}\n`)] }],
+        files: [{ path: "web:/conf", readOnly: true, entries: [file("", `${name}\n`)] }],
       },
       images: { web: anImage(name) },
     });
@@ -197,8 +197,8 @@ it("a name server of the user gets the port", () => {
 it("a root keeps its identity when a volume of the VM comes, or the files of another program change", () => {
   const identityOf = (volumes: readonly string[], own: string, other: string) => {
     const files = [
-      { path: "/conf", entries: [file("", other)] },
-      { path: "web:/conf", entries: [file("", own)] },
+      { path: "/conf", readOnly: true, entries: [file("", other)] },
+      { path: "web:/conf", readOnly: true, entries: [file("", own)] },
     ];
     return planOf({ settings: { volumes, files, programs: [{ name: "web" }] } }).programs.get("web")?.identity;
   };

@@ -1,17 +1,13 @@
 /** Keeps `:ro`, `subpath` and several mounts of one volume from nodes that would ignore them. Pure. */
 import { BlixardError } from "#base/errors.ts";
 import { hasFeature, type UpgradePeer } from "#model/cluster/rolling-upgrade.ts";
-import { namedVolumes } from "#model/vm/vm-disk.ts";
+import { hasMountOptions } from "#model/vm/vm-programs.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
 
 type Mounting = Pick<VmSpec, "volumes" | "programs">;
 
 interface NodeView {
   nodes(): readonly (UpgradePeer & { readonly id: string; readonly removed?: boolean | undefined })[];
-}
-
-function hasMountOptions(spec: Mounting): boolean {
-  return [spec, ...spec.programs].some(({ volumes }) => namedVolumes(volumes).some(({ mounts }) => mounts));
 }
 
 /** A VM that has them already must still be able to stop. @throws BlixardError VERSION_UNSUPPORTED */

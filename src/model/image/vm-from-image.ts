@@ -22,7 +22,9 @@ import {
 } from "../vm/vm-spec.ts";
 import { checkVariables } from "../vm/vm-update.ts";
 import { requireMountableSize } from "../vm/vm-disk.ts";
+import { hasMountOptions } from "../vm/vm-programs.ts";
 import { declaresVolumes } from "./container-traits.ts";
+import { usesNodeKernel } from "./guest-runtime.ts";
 import { type ImageManifest, isContainerImage, minimumMemoryBytesOf, supportsPrograms } from "./image.ts";
 import { checkFitsTemplate, fillFromTemplate } from "./template.ts";
 import { applyIdOf } from "../applied.ts";
@@ -91,6 +93,10 @@ export function fitToImage(values: VmSpecValues, image: ImageManifest | undefine
     minimumMemoryBytes: image === undefined ? 0 : minimumMemoryBytesOf(image),
   });
   for (const disk of spec.disks) requireMountableSize("disk", disk);
+  if (image !== undefined && !usesNodeKernel(image) && hasMountOptions(spec)) {
+    const message = `image "${spec.image}" has a kernel of its own, so its guest only mounts whole volumes, once and writable`;
+    throw invalid("spec.volumes", message, "Import the image without a kernel.");
+  }
   return {
     spec,
     imageDigest: image?.digest ?? "",

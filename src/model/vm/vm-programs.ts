@@ -2,7 +2,14 @@
 import { describe, invalid, parseImageName } from "../names.ts";
 import { containerFields, startFields } from "./container-fields.ts";
 import { MAIN_PROGRAM, parseProgramName, splitProgram } from "../program-names.ts";
-import { type MountedDisk, mountsOfDisk, parseVmVolumes, splitVolume, type VolumeMount } from "./vm-disk.ts";
+import {
+  type MountedDisk,
+  mountsOfDisk,
+  namedVolumes,
+  parseVmVolumes,
+  splitVolume,
+  type VolumeMount,
+} from "./vm-disk.ts";
 import { textField, wordsField } from "./vm-field-kinds.ts";
 
 /** Each one with another image needs a device of the machine. */
@@ -133,6 +140,11 @@ export function mountsOfProgram(
 ): readonly VolumeMount[] {
   if (program !== undefined && program.volumes.length > 0) return ownMountsOf(program, disks);
   return disks.filter(({ path }) => path !== undefined).flatMap(mountsOfDisk);
+}
+
+/** Returns whether a program mounts a volume read-only, with a subpath, or several times. */
+export function hasMountOptions(spec: Pick<VmProgram, "volumes"> & Pick<ProgramsSpec, "programs">): boolean {
+  return [spec, ...spec.programs].some(({ volumes }) => namedVolumes(volumes).some(({ mounts }) => mounts));
 }
 
 /** @param disks the VM's own, and its volumes. @throws BlixardError INVALID_ARGUMENT */

@@ -64,7 +64,10 @@ scenario("a guest gets other options for its volume, and more mounts of it, and 
     const texts = mounts.map((mount) => `old:${mount}`);
     await apply(volumes("old") + mounting("vm", texts), { leaveData: ["old"] });
     const { vm } = await scene.vms.getVm({ vm: "db" });
-    assert.deepEqual(vm?.volumes.map(({ state, path, mounts: all }) => [state, all || path]), [["attached", mounts.join(" ")]]);
+    assert.deepEqual(
+      vm?.volumes.map(({ state, path, mounts: all }) => [state, all || path]),
+      [["attached", mounts.join(" ")]],
+    );
   }
 });
 
