@@ -23,10 +23,13 @@ extern struct settings {
   const char *telemetry;
   // "go", "dhcp" or "hold": see renewal.c. Empty: the guest cannot become a template.
   const char *renewal;
+  // Only for `boot`: the file with the first plan, and the marks of the boot so far.
+  const char *plan, *marks;
 } settings;
 
 // Called by start.c. Returns the exit code.
 int dispatch(long count, char **arguments, char **environment);
+int serve(void);
 
 // --- port.c: sessions and frames
 
@@ -52,6 +55,11 @@ enum {
   WIDE_WINDOW = 4 * WINDOW,
 };
 
+#define AGENT_PORT "org.blixard.agent"
+
+// Both open the virtio-serial port with this name. The kernel announces the ports some time after their driver is loaded.
+int find_port(const char *name, int flags);
+int await_port(const char *name, int flags);
 bool open_port(void);
 struct pollfd watch_port(void);
 // Handles all that has arrived.
@@ -71,7 +79,7 @@ void send_error(uint32_t stream, long error, const char *step);
 
 enum stream_kind {
   AWAITING_READINESS,
-  AWAITING_NOTICE,
+  AWAITING_EVENT,
   AWAITING_CONNECTION,
   CONNECTION,
   // If its stream is closed, it is killed with everything that it has started.
@@ -128,12 +136,14 @@ void close_all_streams(void);
 bool handle_frame(const struct header *header, char *payload);
 // The socket must not block. If it is a negative error, the stream fails at this step.
 void begin_connection(struct stream *stream, int connection, const char *step);
-void listen_for_telemetry(void);
+// The ports are separated by commas, and replace the earlier ones.
+void listen_for_telemetry(const char *ports);
 // A program has connected to a telemetry port. Unlike the node, the agent still knows that after a move.
 extern bool has_relayed_telemetry;
 // Waits until a stream or one of the other descriptors can continue, and continues the streams.
 void poll_streams(struct pollfd *others, size_t count);
 void note_exit(int process, int status);
+void note_readiness(void);
 
 // --- requests.c
 
@@ -195,13 +205,16 @@ struct user find_account(const char *users_path, const char *groups_path, const 
 // Enters the root, the user and the directory of commands. Empty texts choose the defaults.
 void enter_guest(const char *user, const char *directory, bool is_outside);
 void run_command(uint32_t stream, char **words);
-// Becomes the chosen program if this is process 1, and otherwise runs a command beside it. The words are variables, and
-// then a program with its arguments. PATH and HOME have defaults, as in Docker. Secrets replace all other variables.
-_Noreturn void enter_image(const char *directory, const char *user, char **words);
+// Becomes the chosen program if this is process 1, and otherwise a check beside it. The variable may be NULL.
+_Noreturn void become_command(char **arguments, char *variable);
+// Runs a command beside the chosen program, for a process that the agent has not started. It keeps only TERM.
+_Noreturn void enter_program(const char *user, char **arguments, char **variables);
 // Stays in front of the program: it forwards signals, and reaps orphans.
 _Noreturn void become_init(char **arguments, char **variables);
 
 // --- namespaces.c
+
+#define MAIN_PROGRAM "main"
 
 // The program that the present request is about. A guest without a container image has one with an empty root.
 extern struct program {
@@ -218,31 +231,98 @@ void leave_processes(void);
 // In such a process. If the program does not run, it only gets its root.
 void enter_root(void);
 void become_first_process(void);
-// After one of the last two functions.
-bool has_option(const char *name);
 // Returns in a new process. This one forwards signals to it, reaps all children, and exits with it as a shell would.
 void continue_in_child(void);
 // A change of the user undoes this.
 void end_with_parent(void);
 
-// --- supervisor.c
+// --- plan.c
 
-// Returns when the command has ended, and whether the folder has its status. `group` is the path of its control group.
-bool supervise(const char *folder, const char *group, const char *stop_signal, char **command, char **environment);
+// A record is its key and its words, and ends with NULL. This points at the first record of the plan, or of a program.
+typedef char ***plan_part;
 
-// --- output.c
+// Both replace the plan that this process has read before. NULL: the plan is incomplete, or has another version.
+plan_part read_plan(int file);
+plan_part load_plan(void);
+// From now on, `load_plan` finds the plan that this process has read.
+bool store_plan(void);
+// Its first record is `program NAME ID`. NULL: there are no more.
+plan_part next_program(plan_part part);
+// Returns the words after the key. NULL: this part has no such record.
+char **find_record(plan_part part, const char *key);
+// 0: there is no such word, or the words are NULL.
+long number_at(char **words, int index);
+// Performs the steps of this record in a new process. Returns whether all have succeeded.
+bool run_steps(plan_part part, const char *key);
 
-// Copies the standard input to the standard output, with the prefix before each line.
-void relay_output(const char *prefix);
+// --- boot.c
 
-// --- notices.c
+enum phase { PREPARING, STARTING, READY, WAITING, COMPLETED, FAILED, STOPPED };
+enum { MAXIMUM_PROGRAMS = 32 };
 
-// It is readable when there may be a notice. Negative: there are none.
-extern int kernel_log;
-void open_kernel_log(void);
-// Answers if there is a notice.
-bool answer_notice(uint32_t stream);
+// Times are those of `uptime_ms`, and 0 stands for none.
+struct kept {
+  // An empty name marks a free entry. The ID is that of the plan's part which the keeper follows. It is empty before the
+  // first start, and while the program stops. The boot has prepared the root of `boot_id`.
+  char name[36], id[36], boot_id[36];
+  int keeper, process;
+  enum phase phase;
+  // The last run has ended in this way.
+  int status;
+  bool lacked_memory;
+  // It was killed to get its secrets.
+  bool is_restarting;
+  // It has ended this often without a steady run in between.
+  long failures;
+  // It is asked to stop, and is killed at the deadline.
+  long started_ms, ready_ms, ended_ms, deadline_ms;
+};
+
+// Process 1, the agent, the keepers and their checks share this memory. NULL: the guest has no plan.
+extern struct guest {
+  struct kept programs[MAXIMUM_PROGRAMS];
+  // The guest ends because of this program. NULL: the node has asked for the end, or nobody has.
+  struct kept *cause;
+  long grace_ms, deadline_ms;
+  // A ready check was given up if `is_unchecked` is set.
+  bool is_ready, is_unchecked, names_programs;
+} *guest;
+
+#define FOR_EACH_KEPT(kept) \
+  for (struct kept *kept = guest->programs; kept < guest->programs + MAXIMUM_PROGRAMS; kept++) \
+    if (*kept->name != 0)
+
+_Noreturn void boot_guest(void);
+struct kept *find_kept(const char *name);
+// Lets process 1 compare the plan with the programs.
+void wake_guest(void);
+// All programs get this time to end, or that of the plan if it is negative. A later call can only shorten it.
+void stop_guest(long grace_ms);
+
+// --- keeper.c, supervisor.c, checks.c, output.c
+
+_Noreturn void keep_program(struct kept *kept, plan_part plan, plan_part part, bool is_from_boot);
+void enter_phase(struct kept *kept, enum phase phase);
+// Returns a clause such as "ended with exit code 1".
+const char *describe_status(int status);
+const char *describe_time(long time_ms);
+// It is empty if the guest has no control groups.
+char *group_of_program(char path[static PATH_MAX], const char *name);
+// Runs the program once, with its checks, and returns its wait status. The further variable may be NULL.
+int supervise(struct kept *kept, plan_part part, char *variable);
+void check_readiness(struct kept *kept, plan_part part);
+void check_liveness(struct kept *kept, plan_part part);
+// Copies the standard input to the standard output. With several programs, each line begins with the name.
+void relay_output(const char *name);
+
+// --- events.c
+
+// One of them is readable when there may be an event. A negative one is not open.
+extern int event_sources[2];
+void open_events(void);
 void send_event(const char *const *words);
+// Answers if there is an event.
+bool answer_event(uint32_t stream);
 
 // --- files.c
 

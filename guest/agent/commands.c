@@ -5,9 +5,6 @@
 
 #include <sys/utsname.h>
 
-// A copy of the agent in the program's root.
-#define INIT "/run/blixard/agent"
-
 enum { CANNOT_RUN = 126, NOT_FOUND = 127, MAXIMUM_DEFAULTS_BYTES = 1024 * 1024 };
 
 // Only the process of a command fills it.
@@ -60,6 +57,7 @@ void enter_guest(const char *user_name, const char *directory, bool is_outside) 
   char *default_directory = defaults + length_of(defaults) + 1;
   char *variables = default_directory + length_of(default_directory) + 1;
   char *secrets = is_outside ? "" : read_secret_variables();
+  bool is_first = sys(getpid) == 1;
 
   set_variable(DEFAULT_PATH);
   if (!is_outside && *program.root != 0) {
@@ -67,12 +65,14 @@ void enter_guest(const char *user_name, const char *directory, bool is_outside) 
     struct utsname system;
     sys(uname, &system);
     set_variable(JOIN(host, "HOSTNAME=", system.nodename));
-    enter_root();
+    if (is_first) become_first_process();
+    else enter_root();
   }
   or_fail(sys(chdir, "/"), "root");
 
   struct user user = become_user(*user_name != 0 ? user_name : *defaults != 0 ? defaults : "0");
-  describe_user(&user);
+  // As in Docker, the program itself learns only its user's home.
+  describe_user(is_first ? &(struct user){.name = "", .home = user.home} : &user);
   for (char *variable = variables; variable < defaults + length; variable += length_of(variable) + 1)
     set_variable(variable);
   // The image's variables describe the image's user.
@@ -80,7 +80,8 @@ void enter_guest(const char *user_name, const char *directory, bool is_outside) 
   set_variables(secrets);
 
   // As at a login, a missing home is not an error.
-  sys(chdir, *default_directory != 0 ? default_directory : user.home);
+  long result = sys(chdir, *default_directory != 0 ? default_directory : user.home);
+  if (is_first) or_fail(result, "working directory");
   if (*directory != 0) or_fail(sys(chdir, directory), "directory");
 }
 
@@ -113,42 +114,38 @@ static _Noreturn void become_program(char **arguments, char **variables, const c
     // A directory on the PATH that the user may not search does not hide that the program is missing.
     if (error != -ENOENT && error != -ENOTDIR && (is_path || sys(access, path, F_OK) == 0)) status = CANNOT_RUN;
   }
-  if (status == NOT_FOUND && !is_path && *name != 0 && *busybox != 0) sys(execve, busybox, arguments, variables);
+  bool is_tool = is_path ? equal(name, "/bin/sh") : *name != 0;
+  if (status == NOT_FOUND && is_tool && *busybox != 0) sys(execve, busybox, arguments, variables);
 
   const char *why = status == NOT_FOUND ? ": the program or its interpreter was not found\n" : ": cannot be executed\n";
   complain(WORDS(name, why));
   exit_with(status);
 }
 
-static bool is_assignment(const char *word) {
-  while (*word != 0 && *word != '=') word++;
-  return *word == '=';
+// An image with a shell has the tools that its author wanted.
+static const char *find_busybox(bool is_in_container) {
+  return is_in_container && sys(access, "/bin/sh", X_OK) == 0 ? "" : settings.busybox;
 }
 
-void enter_image(const char *directory, const char *user, char **words) {
-  char home[PATH_MAX];
+void become_command(char **arguments, char *variable) {
+  sys(close_range, REPORT_FILE, ~0U);
+  sys(setsid);
+  block_signals(0);
+  if (*arguments == NULL) say("The image has no ENTRYPOINT or CMD. Give the VM a command."), exit_with(GUEST_FAILED);
+  if (variable != NULL) set_variable(variable);
+  enter_guest("", "", false);
+  become_program(arguments, environment, sys(getpid) == 1 ? "" : find_busybox(true));
+}
+
+void enter_program(const char *user, char **arguments, char **variables) {
   sys(close, REPORT_FILE);
-  char *secrets = read_secret_variables();
-  bool is_first = sys(getpid) == 1;
-  if (is_first) {
-    become_first_process();
-  } else {
-    join_processes();
-    if (program.is_joined) continue_in_child();
-    enter_root();
-  }
-  or_fail(sys(chdir, directory), "working directory");
-  set_variable(DEFAULT_PATH);
-  set_variable(JOIN(home, "HOME=", become_user(user).home));
+  for (; *variables != NULL; variables++)
+    if (after(*variables, "TERM=") != NULL) set_variable(*variables);
+  join_processes();
+  if (program.is_joined) continue_in_child();
+  enter_guest(user, "", false);
   if (program.is_joined) end_with_parent();
-  for (; words[1] != NULL && is_assignment(*words); words++) set_variable(*words);
-  set_variables(secrets);
-  if (is_first && has_option("init")) {
-    // The init is a program of its own, because scripts read the variables in /proc/1/environ.
-    *--words = "init";
-    *--words = INIT;
-  }
-  become_program(words, environment, "");
+  become_program(arguments, environment, find_busybox(true));
 }
 
 void become_init(char **arguments, char **variables) {
@@ -186,8 +183,7 @@ void run_command(uint32_t stream, char **words) {
   if (columns > 0) set_variable("TERM=xterm");
   enter_guest(words[0], words[1], is_outside);
   for (long index = 0; index < count; index++) set_variable(variables[index]);
-  // An image with a shell has the tools that its author wanted.
-  const char *busybox = is_in_container && sys(access, "/bin/sh", X_OK) == 0 ? "" : settings.busybox;
+  const char *busybox = find_busybox(is_in_container);
   if (count == given) become_shell(is_in_container, busybox);
   become_program(variables + count, environment, busybox);
 }

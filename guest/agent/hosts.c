@@ -45,12 +45,12 @@ bool write_own_name(int file, const char *name, const char *address, const char 
   return sys(pwrite64, file, start, end - start, 0) == end - start && sys(ftruncate, file, end - start) == 0;
 }
 
-static struct utsname guest;
+static struct utsname system;
 
 bool refresh_own_name(const char *path) {
   char text[MAXIMUM_LINE_BYTES], *rest = read_line("/run/address", text, sizeof text), *address = split(&rest, ' ');
-  sys(uname, &guest);
-  return write_own_name(open_file(path, O_RDWR), guest.nodename, address, split(&rest, ' '));
+  sys(uname, &system);
+  return write_own_name(open_file(path, O_RDWR), system.nodename, address, split(&rest, ' '));
 }
 
 // The file keeps its inode, which the roots of further programs have mounted.
@@ -81,5 +81,5 @@ void write_names(char **words) {
   rewrite(hosts_path, text);
   if (!equal(words[1], "own")) return;
   refresh_own_name(hosts_path);
-  rewrite(name_path, JOIN(text, guest.nodename, "\n"));
+  rewrite(name_path, JOIN(text, system.nodename, "\n"));
 }

@@ -31,16 +31,14 @@ static char *in_folder(char path[static PATH_MAX], const char *name) {
 
 bool choose_program(const char *name) {
   program.is_joined = false;
-  if (*name == 0) {
-    JOIN(program.folder, settings.state);
-    JOIN(program.root, settings.root);
-    return true;
-  }
-  JOIN(program.folder, settings.state, "/programs/", name);
+  JOIN(program.folder, settings.state);
+  *program.root = 0;
+  if (*name == 0 && *settings.root == 0) return true;
+  JOIN(program.folder, settings.state, "/programs/", *name == 0 ? MAIN_PROGRAM : name);
   return sys(access, in_folder(program.root, "/root"), F_OK) == 0;
 }
 
-bool has_option(const char *name) {
+static bool has_option(const char *name) {
   FOR_EACH_OPTION(rest, name) if (*rest == 0) return true;
   return false;
 }

@@ -7,7 +7,6 @@ enum {
   // The driver sends this much in one piece.
   LARGEST_WRITE = 32 * 1024,
   LONGEST_LINE = 16 * 1024,
-  LONGEST_PREFIX = 128,
   // A line that does not end, such as a prompt, waits this long for its rest.
   LINE_PATIENCE_MS = 1000,
 };
@@ -30,7 +29,7 @@ static void add_line(const char *prefix, size_t prefix_length, const char *line,
 }
 
 static void relay_lines(const char *prefix) {
-  size_t prefix_length = MINIMUM(length_of(prefix), (size_t)LONGEST_PREFIX), length = 0;
+  size_t prefix_length = length_of(prefix), length = 0;
   for (bool has_ended = false; !has_ended;) {
     bool is_silent = length > 0 && sys(poll, &((struct pollfd){0, POLLIN, 0}), 1, LINE_PATIENCE_MS) == 0;
     long more = is_silent ? 0 : sys(read, 0, input + length, sizeof input - length);
@@ -51,7 +50,14 @@ static void relay_lines(const char *prefix) {
   }
 }
 
-void relay_output(const char *prefix) {
-  if (*prefix != 0) return relay_lines(prefix);
-  for (long length; (length = sys(read, 0, input, sizeof input)) > 0;) write_fully(1, input, length);
+void relay_output(const char *name) {
+  // A later plan may add a second program.
+  while (sys(poll, &((struct pollfd){0, POLLIN, 0}), 1, -1), !guest->names_programs) {
+    long length = sys(read, 0, input, sizeof input);
+    if (length <= 0) return;
+    write_fully(1, input, length);
+  }
+  // src/model/log/log-entries.ts reads this.
+  char prefix[64];
+  relay_lines(JOIN(prefix, "\034", name, " | "));
 }

@@ -6,7 +6,6 @@
 
 #include "agent.h"
 
-#define PORT_NAME "org.blixard.agent"
 #define PORTS "/sys/class/virtio-ports"
 #define LINE_START "\036{\"blixard\":1,\"type\":\""
 #define HELLO LINE_START "hello\",\"id\":\""
@@ -34,23 +33,27 @@ static size_t input_length;
 static char output[8 * LARGEST_FRAME];
 static size_t output_length;
 
-static int find_port(void) {
+int find_port(const char *wanted, int flags) {
   struct directory ports;
-  char path[PATH_MAX], label[sizeof PORT_NAME + 1];
+  char path[PATH_MAX], label[64];
   int file = -ENOENT;
   open_directory(&ports, PORTS);
   for (const char *name; file < 0 && (name = next_name(&ports)) != NULL;)
-    if (equal(read_line(JOIN(path, PORTS "/", name, "/name"), label, sizeof label), PORT_NAME))
-      file = open_file(JOIN(path, "/dev/", name), O_RDWR | O_NONBLOCK);
+    if (equal(read_line(JOIN(path, PORTS "/", name, "/name"), label, sizeof label), wanted))
+      file = open_file(JOIN(path, "/dev/", name), flags);
   close_file(&ports.file);
+  return file;
+}
+
+int await_port(const char *name, int flags) {
+  int file;
+  for (int attempt = 0; (file = find_port(name, flags)) < 0 && attempt < 2000; attempt++) sleep_ms(5);
   return file;
 }
 
 bool open_port(void) {
   if (equal(settings.port, "-")) return sys(fcntl, port, F_SETFL, O_NONBLOCK) == 0;
-  // The kernel announces the ports some time after their driver is loaded.
-  for (int attempt = 0; attempt < 2000 && (port = find_port()) < 0; attempt++) sleep_ms(5);
-  return port >= 0;
+  return (port = await_port(AGENT_PORT, O_RDWR | O_NONBLOCK)) >= 0;
 }
 
 struct pollfd watch_port(void) {

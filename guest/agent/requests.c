@@ -3,6 +3,7 @@
 
 #include "agent.h"
 
+#include <signal.h>
 #include <time.h>
 
 #define FIRMWARE(name) "/sys/firmware/qemu_fw_cfg/by_name/opt/org.blixard/" name "/raw"
@@ -42,9 +43,44 @@ static void await_readiness(uint32_t stream, char **) {
   if (!answer_readiness(stream)) add_stream(stream, AWAITING_READINESS);
 }
 
-// await-notice → LINE, as notices.c describes it
-static void await_notice(uint32_t stream, char **) {
-  add_stream(stream, AWAITING_NOTICE);
+// await-event → TYPE WORD…
+static void await_event(uint32_t stream, char **) {
+  add_stream(stream, AWAITING_EVENT);
+}
+
+// plan TELEMETRY_PORTS → WAIT_STATUS. Its input is a plan, which the guest follows from then on.
+static void accept_plan(uint32_t stream, char **words) {
+  if (guest == NULL) return send_error(stream, -ENOSYS, "request");
+  listen_for_telemetry(words[0]);
+  if (!fork_for_stream(stream, &(struct launch){.kind = WORKER, .has_wide_input = true})) return;
+  // A stream that ends now must not leave a plan stored, and process 1 asleep.
+  block_signals(SIGNAL_BIT(SIGTERM));
+  if (read_plan(0) == NULL || !store_plan()) fail(-EINVAL, "plan");
+  wake_guest();
+  exit_with(0);
+}
+
+// programs → for each: NAME ID PHASE FAILURES WAIT_STATUS LACKED_MEMORY STARTED_MS ENDED_MS
+static void list_programs(uint32_t stream, char **) {
+  static const char *const phases[] = {"preparing", "starting", "ready", "waiting", "completed", "failed", "stopped"};
+  if (guest == NULL) return send_error(stream, -ENOSYS, "request");
+  char *payload = next_payload();
+  size_t length = pack(payload, MAXIMUM_DATA, WORDS("done"));
+  FOR_EACH_KEPT(kept)
+    length += pack(payload + length, MAXIMUM_DATA - length,
+                   WORDS(kept->name, kept->id, phases[kept->is_restarting ? STARTING : kept->phase],
+                         decimal(kept->failures).text, decimal(kept->status).text, decimal(kept->lacked_memory).text,
+                         decimal(kept->started_ms).text, decimal(kept->ended_ms).text));
+  send_frame(RESULT, 0, stream, length);
+}
+
+// restart NAME: kills the program if it runs. It starts again at once, and that counts as no failure.
+static void restart_program(uint32_t stream, char **words) {
+  struct kept *kept = guest == NULL ? NULL : find_kept(words[0]);
+  if (kept == NULL) return send_error(stream, -ENOENT, "program");
+  int process = kept->process;
+  if (process > 0) kept->is_restarting = true, sys(kill, process, SIGKILL);
+  send_result(stream, WORDS("done"));
 }
 
 // accept: the stream becomes the next connection to a telemetry port.
@@ -60,7 +96,13 @@ static void serve_hook(uint32_t stream, char **words) {
 
 void power_off(const char *grace_seconds) {
   flush_port();
-  start_hook(WORDS("power-off", grace_seconds), true);
+  if (guest == NULL) return (void)start_hook(WORDS("power-off", grace_seconds), true);
+  // The seconds may have tenths.
+  char text[32], *rest = JOIN(text, grace_seconds);
+  long seconds, tenths = 0;
+  bool has_grace = parse_number(split(&rest, '.'), INT_MAX, &seconds);
+  parse_number(split(&rest, '.'), 9, &tenths);
+  stop_guest(has_grace ? seconds * 1000 + tenths * 100 : -1);
 }
 
 // power-off GRACE_SECONDS
@@ -78,7 +120,10 @@ static const struct {
     {"status", 0, report_status},
     {"step-clock", 1, step_clock},
     {"await-ready", 0, await_readiness},
-    {"await-notice", 0, await_notice},
+    {"await-event", 0, await_event},
+    {"plan", 1, accept_plan},
+    {"programs", 0, list_programs},
+    {"restart", 1, restart_program},
     {"accept", 0, await_connection},
     {"hook", 1, serve_hook},
     {"power-off", 1, accept_power_off},

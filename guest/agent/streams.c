@@ -216,9 +216,13 @@ void begin_connection(struct stream *stream, int connection, const char *step) {
   send_frame(STARTED, 0, stream->id, 0);
 }
 
-void listen_for_telemetry(void) {
-  char ports[32], *rest = JOIN(ports, settings.telemetry);
+void listen_for_telemetry(const char *wanted) {
+  static char present[32];
+  char ports[sizeof present], *rest = JOIN(ports, wanted);
   long port;
+  if (equal(present, ports)) return;
+  JOIN(present, ports);
+  while (listener_count > 0) close_file(&listeners[--listener_count]);
   while (listener_count < MAXIMUM_LISTENERS && parse_number(split(&rest, ','), UINT16_MAX, &port)) {
     struct sockaddr_in address = {
         .sin_family = AF_INET,
@@ -255,13 +259,14 @@ static void read_report(struct stream *stream) {
 
 void note_exit(int id, int status) {
   FOR_EACH_STREAM(stream) {
-    if (stream->kind == AWAITING_READINESS) {
-      if (answer_readiness(stream->id)) remove_stream(stream);
-    } else if (stream->process.id == id && !stream->process.has_exited) {
-      stream->process.has_exited = true;
-      stream->process.status = status;
-    }
+    if (stream->process.id != id || stream->process.has_exited) continue;
+    stream->process.has_exited = true;
+    stream->process.status = status;
   }
+}
+
+void note_readiness(void) {
+  FOR_EACH_STREAM(stream) if (stream->kind == AWAITING_READINESS && answer_readiness(stream->id)) remove_stream(stream);
 }
 
 // --- The loop
@@ -279,7 +284,7 @@ static void finish(struct stream *stream) {
   remove_stream(stream);
 }
 
-enum duty { WRITE_INPUT, READ_OUTPUT_1, READ_OUTPUT_2, READ_REPORT, READ_NOTICE, ACCEPT };
+enum duty { WRITE_INPUT, READ_OUTPUT_1, READ_OUTPUT_2, READ_REPORT, READ_EVENT, ACCEPT };
 
 static struct pollfd watched[MAXIMUM_OTHERS + 4 * MAXIMUM_STREAMS];
 static struct {
@@ -302,7 +307,8 @@ static bool watch_stream(struct stream *stream) {
     for (size_t index = 0; index < listener_count; index++) watch(stream, ACCEPT, listeners[index], false);
     return false;
   }
-  if (stream->kind == AWAITING_NOTICE) watch(stream, READ_NOTICE, kernel_log, false);
+  for (size_t index = 0; stream->kind == AWAITING_EVENT && index < COUNT_OF(event_sources); index++)
+    watch(stream, READ_EVENT, event_sources[index], false);
   if (stream->process.report >= 0) watch(stream, READ_REPORT, stream->process.report, false);
   if (stream->input.length > 0) watch(stream, WRITE_INPUT, stream->input.file, false);
   for (int index = 0; index < 2; index++) {
@@ -326,8 +332,8 @@ static void perform(struct stream *stream, enum duty duty, const struct pollfd *
     return continue_output(stream, 2);
   case READ_REPORT:
     return read_report(stream);
-  case READ_NOTICE:
-    if (answer_notice(stream->id)) remove_stream(stream);
+  case READ_EVENT:
+    if (answer_event(stream->id)) remove_stream(stream);
     return;
   case ACCEPT:
     if (stream->kind == AWAITING_CONNECTION) accept_connection(stream, event->fd);

@@ -13,9 +13,8 @@
 #include <sys/signalfd.h>
 #include <sys/sysinfo.h>
 #include <sys/wait.h>
-#include <time.h>
 
-enum { RUNNING = -1, FAILED = GUEST_FAILED << 8, LOOK_INTERVAL_MS = 20, MAXIMUM_GRACE_SECONDS = 86400 };
+enum { RUNNING = -1, NOT_STARTED = GUEST_FAILED << 8, LOOK_INTERVAL_MS = 20 };
 // The end of a program is due to a kill for lack of memory only if it follows within this time. The kernel counts the
 // kill before it frees the memory, which takes longer in a large guest. A program that exits may also do so by itself.
 enum { EXIT_AFTER_KILL_MS = 3000, SIGNAL_AFTER_KILL_MS = 10000, FREED_BYTES_PER_MS = 4 << 20 };
@@ -23,10 +22,10 @@ enum { EXIT_AFTER_KILL_MS = 3000, SIGNAL_AFTER_KILL_MS = 10000, FREED_BYTES_PER_
 static const uint64_t awaited_signals = SIGNAL_BIT(SIGCHLD) | SIGNAL_BIT(SIGTERM);
 
 static struct {
-  const char *folder, *group;
+  const struct kept *kept;
+  // The path of the program's control group. It is empty if the guest has none.
+  char group[PATH_MAX];
   int stop_signal, process;
-  // On the monotonic clock. 0: nobody has asked for a stop.
-  long deadline_ms;
   // Descriptors for the awaited signals, and for `memory.events` of the group.
   int signals, memory_events;
   // The group has had this many kills for lack of memory, and this run has seen the last one at this time. 0: none.
@@ -43,7 +42,7 @@ static uint64_t count_memory_kills(void) {
 
 static void read_memory_events(void) {
   uint64_t kills = count_memory_kills();
-  if (kills > run.memory_kills) run.memory_kill_ms = now_ms(CLOCK_MONOTONIC);
+  if (kills > run.memory_kills) run.memory_kill_ms = uptime_ms();
   run.memory_kills = kills;
 }
 
@@ -55,29 +54,19 @@ static bool has_lacked_memory(int status) {
   long limit_ms = WIFSIGNALED(status) ? SIGNAL_AFTER_KILL_MS : EXIT_AFTER_KILL_MS;
   limit_ms += guest.totalram / FREED_BYTES_PER_MS;
   read_memory_events();
-  return run.memory_kill_ms != 0 && now_ms(CLOCK_MONOTONIC) - run.memory_kill_ms <= limit_ms;
-}
-
-// The file `stop` has the seconds that the program gets, maybe with tenths. A later request can only shorten them.
-static void read_stop_request(void) {
-  char path[PATH_MAX], text[32], *rest = read_line(JOIN(path, run.folder, "/stop"), text, sizeof text);
-  long seconds, tenths = 0;
-  if (!parse_number(split(&rest, '.'), MAXIMUM_GRACE_SECONDS, &seconds)) return;
-  parse_number(split(&rest, '.'), 9, &tenths);
-  long deadline_ms = now_ms(CLOCK_MONOTONIC) + seconds * 1000 + tenths * 100;
-  if (run.deadline_ms == 0 || deadline_ms < run.deadline_ms) run.deadline_ms = deadline_ms;
+  return run.memory_kill_ms != 0 && uptime_ms() - run.memory_kill_ms <= limit_ms;
 }
 
 // Waits for a change of the process or its memory, or a request to stop, at most this long.
 // Returns whether there is time left.
 static bool await_news(long limit_ms) {
-  long left_ms = run.deadline_ms == 0 ? limit_ms : run.deadline_ms - now_ms(CLOCK_MONOTONIC);
+  long left_ms = run.kept->deadline_ms == 0 ? limit_ms : run.kept->deadline_ms - uptime_ms();
   if (left_ms <= 0) return false;
   struct pollfd sources[] = {{run.signals, POLLIN, 0}, {run.memory_events, POLLPRI, 0}};
   sys(poll, sources, COUNT_OF(sources), MINIMUM(left_ms, limit_ms));
   if (sources[1].revents != 0) read_memory_events();
   struct signalfd_siginfo signal;
-  if (sys(read, run.signals, &signal, sizeof signal) > 0 && signal.ssi_signo == SIGTERM) read_stop_request();
+  sys(read, run.signals, &signal, sizeof signal);
   return true;
 }
 
@@ -109,7 +98,7 @@ static int kill_program(void) {
   sys(kill, run.process, SIGKILL);
   do sys(ptrace, PTRACE_CONT, run.process);
   while ((status = read_status(0)) != RUNNING && WIFSTOPPED(status));
-  return status == RUNNING ? FAILED : status;
+  return status == RUNNING ? NOT_STARTED : status;
 }
 
 static int stop_program(void) {
@@ -133,58 +122,65 @@ static int stop_program(void) {
 }
 
 static int await_end(void) {
-  for (; run.deadline_ms == 0; await_news(INT_MAX)) {
+  for (; run.kept->deadline_ms == 0; await_news(INT_MAX)) {
     int status = read_status(WNOHANG);
     if (status != RUNNING) return status;
   }
   return stop_program();
 }
 
-static long start_process(char **command, char **environment) {
+// Returns when the process has become the program, or has ended.
+static long start_process(char **command, char *variable) {
   int group = open_file(run.group, O_RDONLY | O_DIRECTORY);
   struct clone_args arguments = {
-      .flags = CLONE_NEWPID | CLONE_NEWNS | CLONE_NEWIPC | CLONE_NEWCGROUP | CLONE_INTO_CGROUP,
+      .flags = CLONE_NEWPID | CLONE_NEWNS | CLONE_NEWIPC | CLONE_NEWCGROUP | CLONE_VFORK | (group < 0 ? 0 : CLONE_INTO_CGROUP),
       .exit_signal = SIGCHLD,
-      .cgroup = group,
+      .cgroup = group < 0 ? 0 : group,
   };
-  long process = group < 0 ? group : sys(clone3, &arguments, sizeof arguments);
-  if (process != 0) return process;
-  reset_signals();
-  block_signals(0);
-  sys(setsid);
-  sys(execve, command[0], command, environment);
-  exit_with(GUEST_FAILED);
+  long process = sys(clone3, &arguments, sizeof arguments);
+  if (process == 0) become_command(command, variable);
+  close_file(&group);
+  return process;
 }
 
-static bool write_file(const char *name, const char *const *parts) {
-  char path[PATH_MAX], text[64];
-  int file = open_file(JOIN(path, run.folder, name), O_WRONLY | O_CREAT | O_TRUNC);
-  bool is_written = write_fully(file, text, length_of(join(text, sizeof text, parts))) == 0;
-  close_file(&file);
-  return is_written;
+static int start_check(void (*check)(struct kept *, plan_part), struct kept *kept, plan_part part) {
+  int child = sys(fork);
+  if (child != 0) return child;
+  check(kept, part);
+  exit_with(0);
 }
 
-bool supervise(const char *folder, const char *group, const char *stop_signal, char **command, char **environment) {
+char *group_of_program(char path[static PATH_MAX], const char *name) {
+  return join(path, PATH_MAX, *settings.groups == 0 ? WORDS("") : WORDS(settings.groups, "/program-", name));
+}
+
+int supervise(struct kept *kept, plan_part part, char *variable) {
   char path[PATH_MAX];
-  long signal;
-  if (!parse_number(stop_signal, NSIG - 1, &signal)) return false;
-  run.folder = folder;
-  run.group = group;
-  run.stop_signal = signal;
-  // A request is written before its signal is sent. In this order, none is missed.
-  block_signals(awaited_signals);
+  run = (typeof(run)){.kept = kept, .stop_signal = number_at(find_record(part, "stop-signal"), 0)};
+  if (!choose_program(kept->name)) return NOT_STARTED;
+  sys(mkdir, group_of_program(run.group, kept->name), 0755);
   run.signals = sys(signalfd4, -1, &awaited_signals, sizeof awaited_signals, SFD_NONBLOCK | SFD_CLOEXEC);
-  if (run.signals < 0) return false;
-  write_file("/supervisor", WORDS(decimal(sys(getpid)).text, "\n"));
-  read_stop_request();
-
-  sys(mkdir, group, 0755);
-  run.memory_events = open_file(JOIN(path, group, "/memory.events"), O_RDONLY);
+  run.memory_events = open_file(JOIN(path, run.group, "/memory.events"), O_RDONLY);
   run.memory_kills = count_memory_kills();
-  run.process = start_process(command, environment);
-  if (run.process < 0) complain(WORDS("the program cannot be started: error ", decimal(-run.process).text, "\n"));
-  int status = run.process < 0 ? FAILED : await_end();
-  sys(unlink, JOIN(path, folder, "/process"));
-  sys(unlink, JOIN(path, folder, "/supervisor"));
-  return write_file("/status", WORDS(decimal(status).text, has_lacked_memory(status) ? " true\n" : " false\n"));
+  int status = NOT_STARTED, checks[2] = {0, 0};
+  kept->process = run.process = start_process(find_record(part, "command"), variable);
+  kept->started_ms = uptime_ms();
+  if (run.process < 0) {
+    say("the program cannot be started: error ", decimal(-run.process).text);
+  } else {
+    enter_phase(kept, STARTING);
+    checks[0] = start_check(check_readiness, kept, part);
+    if (find_record(part, "live-check") != NULL) checks[1] = start_check(check_liveness, kept, part);
+    status = await_end();
+  }
+  kept->ended_ms = uptime_ms();
+  for (size_t index = 0; index < COUNT_OF(checks); index++)
+    if (checks[index] > 0 && sys(kill, checks[index], SIGKILL) == 0) sys(wait4, checks[index]);
+  kept->process = 0;
+  if (kept->phase == READY) kept->phase = STARTING;
+  sys(unlink, JOIN(path, program.folder, "/process"));
+  kept->lacked_memory = has_lacked_memory(status);
+  close_file(&run.signals);
+  close_file(&run.memory_events);
+  return status;
 }

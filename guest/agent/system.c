@@ -41,6 +41,15 @@ long now_ms(int clock) {
   return time.tv_sec * 1000 + time.tv_nsec / 1000000;
 }
 
+long uptime_ms(void) {
+  return now_ms(CLOCK_MONOTONIC);
+}
+
+void await_signals(uint64_t signals, long limit_ms) {
+  struct timespec limit = {limit_ms / 1000, limit_ms % 1000 * 1000000};
+  sys(rt_sigtimedwait, &signals, NULL, &limit, sizeof signals);
+}
+
 long set_clock(long unix_ms) {
   struct timespec time = {unix_ms / 1000, unix_ms % 1000 * 1000000};
   return sys(clock_settime, CLOCK_REALTIME, &time);
@@ -205,6 +214,12 @@ bool write_text(const char *path, const char *text) {
   bool is_written = file >= 0 && write_fully(file, text, length_of(text)) == 0;
   close_file(&file);
   return is_written;
+}
+
+bool create_text(const char *path, const char *text) {
+  int file = sys(open, path, O_WRONLY | O_CREAT | O_TRUNC, 0644);
+  close_file(&file);
+  return write_text(path, text);
 }
 
 void open_directory(struct directory *directory, const char *path) {

@@ -26,7 +26,11 @@ void reset_signals(void);
 // Blocks exactly these.
 void block_signals(uint64_t signals);
 void sleep_ms(long milliseconds);
+// Returns when one of these blocked signals has arrived, or after this time.
+void await_signals(uint64_t signals, long limit_ms);
 long now_ms(int clock);
+// It does not jump when the wall clock is set, and it is never 0.
+long uptime_ms(void);
 // Sets the wall clock. Returns 0, or a negative error.
 long set_clock(long unix_ms);
 // Zeroed memory, which costs nothing until it is used. NULL: there is none.
@@ -73,12 +77,16 @@ long read_fully(int file, void *target, size_t size);
 long write_fully(int file, const void *source, size_t size);
 // Writes the texts to the standard error.
 void complain(const char *const *parts);
+// Writes them as a line in one piece, so that other writers cannot cut it.
+#define say(...) complain(WORDS(join((char[2048]){}, 2048, WORDS(__VA_ARGS__, "\n"))))
 // Reads the beginning of a file as text. Returns its length; 0 if the file cannot be read.
 size_t read_text(const char *path, char *target, size_t size);
 // The first line of a file, without its line break.
 char *read_line(const char *path, char *target, size_t size);
 // The file must exist.
 bool write_text(const char *path, const char *text);
+// Every user may read the new file.
+bool create_text(const char *path, const char *text);
 
 struct directory {
   // Negative after an error.

@@ -86,7 +86,9 @@ struct user become_user(const char *text) {
   // Programs open them again, as /dev/stdout or as their terminal.
   for (int file = 0; file < REPORT_FILE && user.id != 0; file++)
     if (!is_null_device(file)) sys(fchown, file, user.id, user.group);
-  or_fail(sys(setgroups, count, groups), "user");
+  // A user namespace may forbid this, even to its root.
+  long result = sys(setgroups, count, groups);
+  if (user.id != sys(getuid)) or_fail(result, "user");
   or_fail(sys(setgid, user.group), "user");
   or_fail(sys(setuid, user.id), "user");
   return user;

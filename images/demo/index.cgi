@@ -1,4 +1,5 @@
 #!/bin/busybox sh
+# shellcheck shell=bash # The shell of BusyBox has the features of bash that this script uses.
 start=$EPOCHREALTIME
 read -r up _ </proc/uptime
 read -r name </proc/sys/kernel/hostname
@@ -17,7 +18,7 @@ esac
 read -r trace </proc/sys/kernel/random/uuid
 read -r span </proc/sys/kernel/random/uuid
 read -r boot </proc/sys/kernel/random/boot_id
-trace=${trace//-/} span=${span//-/} parent= context=$HTTP_TRACEPARENT
+trace=${trace//-/} span=${span//-/} parent='' context=$HTTP_TRACEPARENT
 span=${span:16}
 if [ -z "$context" ] && [ ! -e "/tmp/served-$boot" ]; then
 	: >"/tmp/served-$boot"
@@ -57,8 +58,8 @@ printf '%bContent-Type: text/html; charset=utf-8\r\nContent-Length: %d\r\n\r\n%s
 wget -q -O /dev/null --header 'Content-Type: application/json' --post-data '{"resourceSpans": [{
 	"resource": {"attributes": [{"key": "service.name", "value": {"stringValue": "demo"}}]},
 	"scopeSpans": [{"scope": {"name": "index.cgi"}, "spans": [{
-		"traceId": "'$trace'", "spanId": "'$span'", "parentSpanId": "'$parent'", "name": "GET /", "kind": 2,
+		"traceId": "'"$trace"'", "spanId": "'"$span"'", "parentSpanId": "'"$parent"'", "name": "GET /", "kind": 2,
 		"status": '"$status"',
-		"startTimeUnixNano": "'${start/./}'000", "endTimeUnixNano": "'${end/./}'000"
+		"startTimeUnixNano": "'"${start/./}"'000", "endTimeUnixNano": "'"${end/./}"'000"
 	}]}]
 }]}' http://127.0.0.1:4318/v1/traces </dev/null >/dev/null 2>&1 &

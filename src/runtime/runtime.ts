@@ -31,6 +31,7 @@ import type {
   SnapshotEvent,
 } from "#model/vm/vm.ts";
 import type { DiskBackups } from "./disk-backups.ts";
+import type { GuestNotice } from "./guest/guest-events.ts";
 import type { GuestChannel } from "./guest-channel.ts";
 import type { LogFiles } from "./log-files.ts";
 import type { ConnectChannel, CopyRoute } from "./other-hosts.ts";
@@ -430,13 +431,6 @@ export type MachineEvent =
   | ({ readonly kind: "noticed"; readonly timeMs: number } & GuestNotice)
   /** `boot`: the guest has booted, but has ended before it was ready. */
   | { readonly kind: "exited"; readonly exit: VmExit; readonly boot?: GuestBoot };
-
-/** The guest has killed a process for lack of memory, starts one of several programs again, or cannot grow its root. */
-export interface GuestNotice {
-  readonly message: string;
-  /** One of several programs has failed. This is a clause such as "worker ended with exit code 1". */
-  readonly failure?: string;
-}
 
 export interface DriveError {
   readonly reason: "disk_full" | "disk_error";

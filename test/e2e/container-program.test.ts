@@ -115,6 +115,14 @@ const promises: Readonly<Record<string, (node: TestNode) => Promise<void>>> = {
     await vm.stop();
   },
 
+  async "gets an OTLP port that it wants, and keeps the protocol of its own exporter"(node) {
+    const settings = ["--publish", "0:4318", "--env", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT=http://jaeger:4317"];
+    const script = `httpd -p 4318 && echo "listens [$OTEL_EXPORTER_OTLP_PROTOCOL]"; trap exit QUIT; ${IDLE}`;
+    const vm = await ContainerVm.create(node, "jaeger", settings, script);
+    await vm.awaitOutput(/^listens \[\]$/m);
+    await vm.stop();
+  },
+
   async "loses no line of heavy output, not even the last ones"(node) {
     const lineCount = 60_000;
     const line = "x".repeat(99);

@@ -15,6 +15,7 @@ export interface ComposeScene {
   readonly environment?: Readonly<Record<string, string>>;
   readonly profiles?: readonly string[];
   readonly isPrinted?: boolean;
+  readonly checkedImages?: readonly string[];
   readonly imageVolumes?: Readonly<Record<string, readonly string[]>>;
 }
 
@@ -33,7 +34,12 @@ export function convertProject(text: string, scene: ComposeScene = {}) {
   const request = { environment, envFiles: [], profiles };
   const { toml, file, notes } = convertCompose(
     { ...request, files: [{ path: join(folder, "compose.yaml"), text }, ...further] },
-    { isPrinted, reachesLan: true, imageVolumes: new Map(Object.entries(scene.imageVolumes ?? {})) },
+    {
+      isPrinted,
+      reachesLan: true,
+      imageVolumes: new Map(Object.entries(scene.imageVolumes ?? {})),
+      checkedImages: new Set(scene.checkedImages),
+    },
   );
   const written = getStaticTOMLValue(parseTOML(toml)) as Readonly<Record<string, readonly Written[] | undefined>>;
   const missing = (name: string): never => assert.fail(`there is no ${name} in:\n${toml}`);

@@ -101,9 +101,13 @@ export async function loadCompose(
   await context.printer.note(readFilesLine(conversion.paths), ...stackNotes(found, substitutes).map(printable));
   await printNotes(conversion.notes, conversion);
   if (isDenied) await printNotes([NO_LAN], { explanations: new Map([[NO_LAN, NO_LAN]]) });
-  async function withImageVolumes(imageVolumes: ReadonlyMap<string, readonly string[]>) {
-    if (!conversion.needsImageVolumes && imageVolumes.values().every(({ length }) => length === 0)) return undefined;
-    const next = convert({ ...options, imageVolumes });
+  async function withImageVolumes(
+    imageVolumes: ReadonlyMap<string, readonly string[]>,
+    checkedImages: ReadonlySet<string>,
+  ) {
+    const hasNews = checkedImages.size > 0 || imageVolumes.values().some(({ length }) => length > 0);
+    if (!conversion.needsImageVolumes && !hasNews) return undefined;
+    const next = convert({ ...options, imageVolumes, checkedImages });
     await printNotes(
       next.conversion.notes.filter((note) => !conversion.notes.includes(note)),
       next.conversion,

@@ -79,11 +79,13 @@ export interface LoadedFiles {
   /** The VMs, groups and jobs of the services that the apply prepares. See `ServiceSelection`. */
   readonly preparedTables?: readonly Table[];
   /**
-   * Translates Compose files again, with the folders that each image declares with `VOLUME`. Undefined: nothing changes.
+   * Translates Compose files again, with the folders that each image declares with `VOLUME`, and the images that have a
+   * `HEALTHCHECK`. Undefined: nothing changes.
    * @throws ConfigError
    */
   readonly withImageVolumes?: (
     folders: ReadonlyMap<string, readonly string[]>,
+    checkedImages: ReadonlySet<string>,
   ) => Promise<Pick<LoadedFiles, "files" | "tables" | "services" | "preparedTables"> | undefined>;
   /** It is set if the files were written for another project. */
   readonly movedTo?: string | undefined;

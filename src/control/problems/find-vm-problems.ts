@@ -10,6 +10,7 @@ import { whyVmHasNoCopy } from "#kinds/declared/volume.ts";
 import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { failsCheck, isHaltedByDisk } from "#model/network/serving.ts";
 import { describeCrashes, isAboutRestart } from "#model/vm/crash-loop.ts";
+import { LONGEST_PROGRAM_DELAY_MS } from "#model/vm/program-rules.ts";
 import { isFaultOfGuest } from "#model/vm/vm-exit.ts";
 import { isFailover } from "#model/vm/vm-placement.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
@@ -31,8 +32,7 @@ import { judgeOutage, RESTARTS } from "./judge-outage.ts";
 
 type OfVm = Omit<Finding, "project" | "subject" | "path">;
 
-export const PROGRAM_RESTARTS =
-  "The guest runs on, and starts the program again, with a pause that grows to 30 seconds.";
+export const PROGRAM_RESTARTS = `The guest runs on, and starts the program again, with a pause that grows to ${LONGEST_PROGRAM_DELAY_MS / 1000} seconds.`;
 
 /** A problem that tells of something which is over stays on the list for this long. */
 const NEWS_MS = grace.inProgressMs;

@@ -28,7 +28,7 @@ import {
 import { requestFieldName, type VmFieldName, vmFields, type VmSpecValues } from "#model/vm/vm-fields.ts";
 import type { Vm, VmIntent, VmSettings } from "#model/vm/vm.ts";
 import { refusePastLifetime } from "#model/vm/vm-lifetime.ts";
-import { withoutPatience } from "#model/vm/ready-patience.ts";
+import { isTimeOfCheck, withoutCheckTimes } from "#model/vm/ready-patience.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { neighbourOf } from "#store/cache/vm-index.ts";
 import {
@@ -131,12 +131,12 @@ export function selectImmediate(fields: readonly VmFieldName[], vm: Vm, next: Vm
   );
   // A service of Compose loses its patience when another one begins to wait for it, and must not restart for that.
   const felt = differingWithImage(
-    { ...vm.intent, spec: withoutPatience(vm.intent.spec) },
-    { ...next, spec: withoutPatience(next.spec) },
+    { ...vm.intent, spec: withoutCheckTimes(vm.intent.spec) },
+    { ...next, spec: withoutCheckTimes(next.spec) },
   );
   const hasPassed = vm.status.readiness === "guest" && vm.status.state === "running";
   if (hasPassed && felt.every((name) => atOnce.includes(name) && name !== "disks"))
-    return fields.filter((name) => atOnce.includes(name) || name === "readyPatienceMs" || name === "programs");
+    return fields.filter((name) => atOnce.includes(name) || isTimeOfCheck(name) || name === "programs");
   if (!atOnce.includes("disks") || vm.intent.spec.onNodeLoss === "hold") return atOnce;
   // From the moment that it has a persistent disk, the VM must not start elsewhere without its user's consent.
   return fields.filter((name) => atOnce.includes(name) || name === "onNodeLoss" || name === "acceptDiskLoss");

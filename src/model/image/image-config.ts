@@ -44,7 +44,7 @@ export interface ImageHealthCheck {
   readonly retries: number;
 }
 
-const DOCKER_CHECK = { intervalMs: 30_000, timeoutMs: 30_000, startIntervalMs: 5_000, retries: 3 };
+export const DOCKER_CHECK = { intervalMs: 30_000, timeoutMs: 30_000, startIntervalMs: 5_000, retries: 3 };
 
 /** @throws BlixardError IMAGE_INVALID */
 export function imageConfigOf(image: OciConfig): ImageConfig {

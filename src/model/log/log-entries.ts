@@ -25,7 +25,7 @@ const BOOT_STATUS = /^(?:\[ {2}OK {2}\] | {9}(?:Starting|Stopping|Mounting|Unmou
 const KERNEL_ERROR = /Kernel panic|[Oo]ut of memory|segfault|traps: |BUG: |I\/O error|-fs error/;
 const TRACE_ID = /trace[_.-]?id"?[=:] ?"?(?!0{32})([\da-f]{32})\b/i;
 
-/** A guest with several programs begins each line like this: see `guest/boot/container`. Terminals do not show the mark. */
+/** A guest with several programs begins each line like this: see `guest/agent/output.c`. Terminals do not show the mark. */
 const PROGRAM_MARK = "\u001C";
 const PROGRAM_PREFIX = new RegExp(`^${PROGRAM_MARK}([a-z0-9-]{1,32}) \\| `);
 

@@ -129,6 +129,30 @@ const stopSignal = textField({
   expectation: "a signal such as SIGQUIT",
 });
 
+const checkTime = { change: "next-start", minimum: 100, maximum: 3_600_000 } as const;
+
+/** These have the meaning of Docker's settings with the same names. `ready-schedule.ts` says where Blixard is earlier. */
+export const readyTimeFields = {
+  readyIntervalMs: durationField({
+    title: "Ready interval",
+    summary: "Pause between two runs of a container image's ready command or HEALTHCHECK. At most 30s take effect",
+    otherwise: "that of the HEALTHCHECK, or 1s for a ready command",
+    ...checkTime,
+  }),
+  readyStartPeriodMs: durationField({
+    title: "Ready start period",
+    summary: "Time after the start of a container image's program during which the ready start interval applies",
+    otherwise: "that of the HEALTHCHECK",
+    ...checkTime,
+  }),
+  readyStartIntervalMs: durationField({
+    title: "Ready start interval",
+    summary: "Pause between two runs of the ready command or HEALTHCHECK during the ready start period",
+    otherwise: "that of the HEALTHCHECK, or 5s",
+    ...checkTime,
+  }),
+} as const;
+
 /** Images that Blixard 0.1 has imported do not know these. */
 export const containerFields = {
   files: {
@@ -216,6 +240,7 @@ export const containerFields = {
     minimum: 1000,
     maximum: 3_600_000,
   }),
+  ...readyTimeFields,
   extraHosts: optionsField(
     {
       title: "Extra hosts",

@@ -4,6 +4,7 @@
  */
 import { isInFuture, isWithinLast } from "#base/clock.ts";
 import { formatDuration } from "#base/quantity.ts";
+import { LONGEST_PROGRAM_DELAY_MS, PROGRAM_LOOP_FAILURES } from "./program-rules.ts";
 import { defaultRestartLimits } from "./restart-policy.ts";
 import { describeExit, isEndOfMachine, isFaultOfGuest, isPlannedExit, type VmExit } from "./vm-exit.ts";
 import { exitsOf } from "./vm-history.ts";
@@ -16,11 +17,8 @@ export const COLD_START_EXITS = 5;
 /** This is the longest pause, a boot, and the time after which a guest counts as healthy. */
 const LONGEST_GAP_MS = defaultRestartLimits.maximumDelayMs + MINUTE_MS + defaultRestartLimits.healthyAfterMs;
 
-/**
- * The guest starts a program again within 30 seconds, and at first much sooner. A worker that waits for its database thus
- * fails a few times in a moment, which is no loop yet.
- */
-export const PROGRAM_LOOP = { failures: 5, longestGapMs: 2 * MINUTE_MS } as const;
+/** The gap has room for the longest pause, and for a program that needs some time to fail. */
+export const PROGRAM_LOOP = { failures: PROGRAM_LOOP_FAILURES, longestGapMs: 4 * LONGEST_PROGRAM_DELAY_MS } as const;
 
 export interface Crashes {
   /** It follows "it has". */

@@ -15,7 +15,13 @@ export function hasPatience(spec: VmSpec): boolean {
   return [spec, ...spec.programs].some(({ readyPatienceMs }) => readyPatienceMs > 0);
 }
 
-/** Returns the settings without any patience. A guest that has passed its checks would be the same with them. */
-export function withoutPatience(spec: VmSpec): VmSpec {
-  return { ...spec, readyPatienceMs: 0, programs: spec.programs.map((each) => ({ ...each, readyPatienceMs: 0 })) };
+const WITHOUT_TIMES = { readyPatienceMs: 0, readyIntervalMs: 0, readyStartPeriodMs: 0, readyStartIntervalMs: 0 };
+
+/** A program that has passed its check would be the same with other values of these fields. */
+export function isTimeOfCheck(field: string): boolean {
+  return Object.hasOwn(WITHOUT_TIMES, field);
+}
+
+export function withoutCheckTimes(spec: VmSpec): VmSpec {
+  return { ...spec, ...WITHOUT_TIMES, programs: spec.programs.map((each) => ({ ...each, ...WITHOUT_TIMES })) };
 }

@@ -17,7 +17,7 @@ export interface RestartLimits {
   readonly maximumDelayMs: number;
   /** A guest that was ready for this long counts as healthy, so its next exit is the first of a new series. */
   readonly healthyAfterMs: number;
-  /** A clean exit after this time of readiness is routine. `guest/boot/supervision` has the same time. */
+  /** A clean exit after this time of readiness is routine. */
   readonly fairRunMs: number;
   /** Maximum number of consecutive reboots. The next one counts as a failure. */
   readonly maximumReboots: number;

@@ -1,6 +1,6 @@
 /** The further programs of a VM with a container image. They run beside the main one, each in a root of its own. Pure. */
 import { describe, invalid, parseImageName } from "../names.ts";
-import { containerFields, startFields } from "./container-fields.ts";
+import { containerFields, readyTimeFields, startFields } from "./container-fields.ts";
 import { MAIN_PROGRAM, parseProgramName, splitProgram } from "../program-names.ts";
 import {
   type MountedDisk,
@@ -34,6 +34,7 @@ export const programFields = {
   },
   ...startFields,
   ...{ init, workingDir, stopSignal, readOnly, tmpfs, sysctls, ulimits, startAfter, readyPatienceMs },
+  ...readyTimeFields,
   volumes: {
     ...wordsField({
       title: "Volumes",

@@ -10,7 +10,8 @@ import type { PartDestination, PartSource } from "#model/backup/archive.ts";
 import type { GuestFreeze } from "#model/cluster/guest-lease.ts";
 import type { VmExitCause } from "#model/vm/vm-exit.ts";
 import type { MemoryLogFiles } from "../log-files.ts";
-import type { DiskFault, DriveError, GuestNotice, LaunchRequest, Runtime } from "../runtime.ts";
+import type { GuestNotice } from "../guest/guest-events.ts";
+import type { DiskFault, DriveError, LaunchRequest, Runtime } from "../runtime.ts";
 import type { Tasks } from "#base/tasks.ts";
 import type { DiskUse } from "#disks/rules/volume-growth.ts";
 

@@ -51,7 +51,7 @@ export async function prepareApply(
   const loaded = await loadCompose(context as unknown as CommandContext, choice, async () => []);
   const images = loaded.tables.filter(({ format }) => format.kind === "image");
   const folders = new Map(images.map((image) => [image.declaration.name, foldersOf(image)]));
-  const request = { ...loaded, ...(await loaded.withImageVolumes?.(folders)) };
+  const request = { ...loaded, ...(await loaded.withImageVolumes?.(folders, new Set())) };
   const header = loaded.header ?? assert.fail("Compose files have a header");
   for (const table of request.tables) {
     const { content } = table.declaration;

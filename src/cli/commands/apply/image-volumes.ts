@@ -1,14 +1,15 @@
 /**
  * Finds out which folders the images of a Compose file declare with `VOLUME`. Without that, a service that keeps data there
- * would become a group, and lose it at each start. So an apply never guesses.
+ * would become a group, and lose it at each start. So an apply never guesses. It also learns which images have a
+ * `HEALTHCHECK`, which must not fail a service that only inherits it.
  *
  * The price is that `convert`, which needs no registry, prints less than an apply makes.
  */
 import type { Image, ImageSource } from "#gen/api/blixard/v1/image_pb.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { toBlixardError } from "#base/errors.ts";
-import { mayDeclareVolumes } from "#model/image/container-traits.ts";
-import { volumesOfImage } from "#model/image/image-config.ts";
+import { declaresHealthCheck, mayDeclareVolumes } from "#model/image/container-traits.ts";
+import { healthCheckOf, volumesOfImage } from "#model/image/image-config.ts";
 import type { CommandContext } from "../../context.ts";
 import type { LoadedFiles } from "../../file/read-file.ts";
 import { isContainerImageName } from "../../registry/image-name.ts";
@@ -27,10 +28,13 @@ export async function addImageVolumes<Files extends LoadedFiles>(
   // `x-blixard` may declare other images, which no service can use.
   const ofServices = images.filter((image) => needsChoice(image) || isContainerImageName(image.source.disk));
   const folders = new Map<string, readonly string[]>();
+  const checkedImages = new Set<string>();
   await forEachConcurrently(ofServices, CONCURRENT_IMAGES, async ({ table, source, index, stored }) => {
     const { name } = table.declaration;
     try {
-      folders.set(name, knownVolumesOf(stored, source) ?? (await readVolumes(context, source)));
+      const { volumes, hasCheck } = knownTraitsOf(stored, source) ?? (await readTraits(context, source));
+      folders.set(name, volumes);
+      if (hasCheck) checkedImages.add(name);
     } catch (error) {
       context.signal.throwIfAborted();
       if (verb === "apply") throw inFile(files, index, error);
@@ -40,7 +44,7 @@ export async function addImageVolumes<Files extends LoadedFiles>(
       );
     }
   });
-  const next = await files.withImageVolumes?.(folders);
+  const next = await files.withImageVolumes?.(folders, checkedImages);
   if (next === undefined) return files;
   // The images are the same, and by now they are built and have their digests.
   const pinned = new Map(images.map(({ table: { declaration } }) => [declaration.name, declaration]));
@@ -51,19 +55,27 @@ export async function addImageVolumes<Files extends LoadedFiles>(
   return { ...files, ...next, tables };
 }
 
+interface Traits {
+  readonly volumes: readonly string[];
+  readonly hasCheck: boolean;
+}
+
 /** So the registry is not asked again, and a pinned image can be applied while its registry is away. */
-function knownVolumesOf(image: Image | undefined, { digest, disk }: ImageSource): readonly string[] | undefined {
+function knownTraitsOf(image: Image | undefined, { digest, disk }: ImageSource): Traits | undefined {
   if (image === undefined || (digest === "" ? image.source?.disk !== disk : image.source?.digest !== digest))
     return undefined;
-  return image.volumes.length > 0 || !mayDeclareVolumes(image) ? image.volumes : undefined;
+  const { volumes } = image;
+  return volumes.length > 0 || !mayDeclareVolumes(image)
+    ? { volumes, hasCheck: declaresHealthCheck(image) }
+    : undefined;
 }
 
 /** Gives the source its digest, because a tag may move before the import. */
-async function readVolumes(context: CommandContext, source: ImageSource): Promise<readonly string[]> {
+async function readTraits(context: CommandContext, source: ImageSource): Promise<Traits> {
   const options = lookUpOptions(context, source);
   const { config, digest } = isContainerImageName(source.disk)
     ? await readRegistryConfig(source.disk, options)
     : await openSavedImage(source.disk, undefined, options);
   source.digest = digest;
-  return volumesOfImage(config);
+  return { volumes: volumesOfImage(config), hasCheck: healthCheckOf(config) !== undefined };
 }

@@ -96,8 +96,10 @@ async function remove(context: CommandContext, { id, spec }: Vm): Promise<void> 
   await waitForVm(context, startLimit(VM_TIMEOUT_MS), "deleted", vm);
 }
 
-/** src/image/formats/program-script.ts writes that script. Its function calls `enter` with the words of the program. */
-const PRINT_PROGRAM = String.raw`enter() { printf '%s\0' "$@"; }; . /.blixard/program; image_program "$@"`;
+/** src/runtime/guest/plan-guest.ts puts these files into the root of each program. A zero byte follows each word. */
+const [ENTRYPOINT_FILE, COMMAND_FILE] = ["/run/blixard/entrypoint", "/run/blixard/command"];
+/** The runtime of 0.2.0 has a script instead, whose function calls `enter` with the words of the program. */
+const PRINT_EARLIER_PROGRAM = String.raw`enter() { printf '%s\0' "$@"; }; . /.blixard/program; image_program "$@"`;
 
 /** Returns the image's ENTRYPOINT, followed by the command, or else by its CMD. Only the guest knows those of a stored image. */
 export async function withImageEntrypoint(
@@ -105,19 +107,21 @@ export async function withImageEntrypoint(
   { vm, program }: GuestPlace,
   command: readonly string[],
 ): Promise<readonly string[]> {
+  async function read(...words: readonly string[]): Promise<readonly string[] | undefined> {
+    const request = { vm, command: { arguments: [BUSYBOX, ...words], user: "0", program } };
+    const { exit, stdout } = await node.client(GuestService).runCommand(request);
+    return exit?.code === 0 ? Buffer.from(stdout).toString().split("\0").slice(0, -1) : undefined;
+  }
   // The words of the command do not pass through the shell, so one word stands for them.
   const placeholder = command.slice(0, 1).map(() => "command");
-  const words = [BUSYBOX, "sh", "-c", PRINT_PROGRAM, "sh", ...placeholder];
-  const { exit, stdout } = await node
-    .client(GuestService)
-    .runCommand({ vm, command: { arguments: words, user: "0", program } });
-  if (exit?.code !== 0)
-    throw new BlixardError("IMAGE_INVALID", "the image has no ENTRYPOINT or CMD", {
-      hint: "Write a command after the service.",
-    });
-  const printed = Buffer.from(stdout)
-    .toString()
-    .split("\0")
-    .slice(0, -1 - placeholder.length);
-  return [...printed, ...command];
+  const ofImage =
+    (await read("cat", ENTRYPOINT_FILE, ...(command.length === 0 ? [COMMAND_FILE] : []))) ??
+    (await read("sh", "-c", PRINT_EARLIER_PROGRAM, "sh", ...placeholder))?.slice(
+      0,
+      command.length === 0 ? undefined : -1,
+    );
+  if (ofImage !== undefined && ofImage.length + command.length > 0) return [...ofImage, ...command];
+  throw new BlixardError("IMAGE_INVALID", "the image has no ENTRYPOINT or CMD", {
+    hint: "Write a command after the service.",
+  });
 }

@@ -61,7 +61,8 @@ const VM_ISOLATES = "The VM isolates the program, and root has all rights inside
 const OWN_NETWORK = "The cluster runs the network, and chooses its addresses.";
 const NO_LABELS = "No tool here reads the labels of Docker. For a reverse proxy, use `x-blixard.route`.";
 const OWN_RELEASES = "A release starts new members first, compares them with the old ones, and goes back by itself.";
-const CHECK_PACE = "The check is repeated after a second, until it has passed.";
+const CHECK_PACE =
+  "At most 30 seconds take effect. Unless a volume is new, the first checks come earlier than in Docker, as soon as the program listens.";
 const NO_DRIVERS = "Blixard has no drivers for it. Use `file` or `external`.";
 
 // --- x-blixard
@@ -254,7 +255,7 @@ export const serviceKeys: Keys = {
       disable: used(flag),
       interval: used(duration, CHECK_PACE),
       retries: used(integer),
-      timeout: used(duration, "Only `boot_timeout` ends a check that hangs."),
+      timeout: used(duration, "A check that hangs is ended when it is given up, or by `boot_timeout`."),
       start_period: used(duration),
       start_interval: used(duration, CHECK_PACE),
     },

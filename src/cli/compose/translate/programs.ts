@@ -1,8 +1,9 @@
 /** The keys that each program of a VM has by itself. */
 import { formatDuration, formatSize } from "#base/quantity.ts";
 import { quoteForShell } from "#base/shell-words.ts";
+import { DOCKER_CHECK } from "#model/image/image-config.ts";
 import { MAXIMUM_OPEN_FILES } from "#model/vm/container-options.ts";
-import { shellCommand } from "#model/vm/container-fields.ts";
+import { readyTimeFields, shellCommand } from "#model/vm/container-fields.ts";
 import { mountText } from "../../vm/mount-text.ts";
 import { joinTexts, literal, plain, type Text } from "../read/text.ts";
 import { entriesOf, flagOf, itemsOf, numberOf, textOf, textsOf, type Value, valueAt } from "../read/value.ts";
@@ -68,49 +69,61 @@ function ulimitOf(name: string, limits: Value): string {
   return `${name}=${values.join(":")}`;
 }
 
-/** These are Docker's defaults. */
-const CHECK_INTERVAL_MS = 30_000;
-const CHECK_RETRIES = 3;
 /** Docker sends traffic to a program that is still starting, so few files give it enough time. */
 const SHORTEST_PATIENCE_MS = 60_000;
 const LONGEST_PATIENCE_MS = 1_800_000;
 
-/** Returns for how long the check may fail, or 0 without one. */
-export function addCheck(translation: Translation, { value, mustBeHealthy }: Service, table: Table): number {
-  const origin = valueAt(value, "healthcheck");
-  if (origin === undefined) return 0;
-  const [form, ...rest] = itemsOf(origin, "test");
-  const words = rest.map(({ text }) => text ?? literal(""));
+const TIME_KEYS = ["interval", "start_period", "start_interval"] as const;
+
+/** Returns for how long the check may fail, or 0 without one. @param image the name of the service's `[[image]]` */
+export function addCheck(translation: Translation, service: Service, table: Table, image = ""): number {
+  const origin = valueAt(service.value, "healthcheck");
+  const [form] = itemsOf(origin, "test");
   // Without a ready command, the check of the image would apply.
   if (flagOf(origin, "disable") === true || textOf(form) === "NONE") table.set("ready_command", "true", origin);
-  if (table.has("ready_command") || form === undefined) return 0;
-  const [first] = words;
-  if (first === undefined || !["CMD", "CMD-SHELL"].includes(textOf(form)))
-    return (
-      translation.report.refuse(
-        origin,
-        'expected a test such as ["CMD", "pg_isready"], or one with CMD-SHELL or NONE',
-      ) ?? 0
-    );
+  if (table.has("ready_command")) return 0;
+  const hasOwn = origin !== undefined && form !== undefined && addTest(translation, origin, table);
+  const inherits = !hasOwn && translation.options.checkedImages?.has(image) === true;
+  const { minimum, maximum } = readyTimeFields.readyIntervalMs;
+  const times = TIME_KEYS.map((key) => [key, numberOf(origin, key) ?? 0] as const).filter(([, timeMs]) => timeMs > 0);
+  // A ready command without any of these times would run every second.
+  if (hasOwn && times.length === 0) times.push(["interval", DOCKER_CHECK.intervalMs]);
+  for (const [key, timeMs] of times)
+    table.set(`ready_${key}`, formatDuration(Math.round(Math.min(Math.max(timeMs, minimum), maximum))), origin);
+  if (!hasOwn && !inherits) return 0;
   const allowedMs =
     (numberOf(origin, "start_period") ?? 0) +
-    (numberOf(origin, "retries") || CHECK_RETRIES) * (numberOf(origin, "interval") || CHECK_INTERVAL_MS);
+    (numberOf(origin, "retries") || DOCKER_CHECK.retries) * (numberOf(origin, "interval") || DOCKER_CHECK.intervalMs);
   const patienceMs = Math.min(Math.max(allowedMs, SHORTEST_PATIENCE_MS), LONGEST_PATIENCE_MS);
+  // In Compose, a wrong check does no harm unless a service waits for it. A worker often inherits that of a web server.
+  if (!service.mustBeHealthy) table.set("ready_patience", formatDuration(patienceMs), origin ?? service.value);
+  return patienceMs;
+}
+
+/** Returns whether the test has become the ready command. */
+function addTest(translation: Translation, origin: Value, table: Table): boolean {
+  const { report } = translation;
+  const [form, ...rest] = itemsOf(origin, "test");
+  const words = rest.map(({ text }) => text ?? literal(""));
+  const [first] = words;
+  if (first === undefined || !["CMD", "CMD-SHELL"].includes(textOf(form))) {
+    report.refuse(origin, 'expected a test such as ["CMD", "pg_isready"], or one with CMD-SHELL or NONE');
+    return false;
+  }
   const check =
     textOf(form) === "CMD"
       ? joinTexts(...words.flatMap((word, index) => [index === 0 ? "" : " ", quoted(word)]))
       : first;
-  if (plain(check).trim() === "" || plain(check).length > shellCommand.maximumLength)
-    return (
-      translation.report.note(
-        origin,
-        `it is ignored. A check needs 1 to ${shellCommand.maximumLength} characters, so put a longer one into a script.`,
-      ) ?? 0
+  const { maximumLength } = shellCommand;
+  if (plain(check).trim() === "" || plain(check).length > maximumLength) {
+    report.note(
+      origin,
+      `it is ignored. A check needs 1 to ${maximumLength} characters, so put a longer one into a script.`,
     );
+    return false;
+  }
   table.set("ready_command", translation.hidden(check, origin), origin);
-  // In Compose, a wrong check does no harm unless a service waits for it.
-  if (!mustBeHealthy) table.set("ready_patience", formatDuration(patienceMs), origin);
-  return patienceMs;
+  return true;
 }
 
 /** A variable stays whole inside the quotes, so that a reference can stand for it. */

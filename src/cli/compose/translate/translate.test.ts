@@ -366,6 +366,40 @@ test("only a check that nothing waits for may be given up, when Compose would ca
   );
 });
 
+test("the check of an image may be given up too, unless a service waits for it", () => {
+  const text = services(
+    "worker: { image: a, command: work, depends_on: { web: { condition: service_healthy } } }",
+    "web: { image: a, command: web }",
+    "plain: { image: b }",
+  );
+  const groups = convertProject(text, { checkedImages: ["shop-a"] }).all("group");
+  assert.deepEqual(Object.fromEntries(groups.map((group) => [group["name"], group["ready_patience"]])), {
+    "shop-worker": "1m30s",
+    "shop-web": undefined,
+    "shop-plain": undefined,
+  });
+});
+
+test("a check has the times of the file, or else Docker's interval", () => {
+  const project = convertProject(
+    services(
+      "a: { image: a, healthcheck: { test: up } }",
+      "b: { image: a, healthcheck: { test: up, interval: 5s, start_period: 1m, start_interval: 1ms } }",
+      "c: { image: a, healthcheck: { interval: 2s } }",
+    ),
+  );
+  assert.deepEqual(
+    project
+      .all("group")
+      .map((each) => [each["ready_interval"], each["ready_start_period"], each["ready_start_interval"]]),
+    [
+      ["30s", undefined, undefined],
+      ["5s", "1m", "100ms"],
+      ["2s", undefined, undefined],
+    ],
+  );
+});
+
 test("a member of a group that calls itself by its name reaches itself", () => {
   const project = convertProject(
     services("kafka: { image: a, environment: [VOTERS=1@kafka:9093] }", "web: { image: a, command: web }"),

@@ -283,7 +283,7 @@ function addPrograms(
     const inOrder = [...volumeNames].flatMap((volume) => mounted.filter((mount) => mount.name === volume));
     own.set("volumes", (service === main ? inOrder : mounted).map(joinVolume), valueAt(value, "volumes"));
     if (role === "server" && (kind === "vm" || service !== main) && restartsAlways(value)) own.set("restart", "always");
-    if (role === "server") patiencesMs.push(addCheck(translation, service, own));
+    if (role === "server") patiencesMs.push(addCheck(translation, service, own, images.get(service)));
     // The VM is ready when each program has passed its check or has completed.
     else if (service !== main) own.set("ready_command", "false");
   }

@@ -22,6 +22,8 @@ export interface TranslationOptions {
   readonly reachesLan: boolean;
   /** The folders that each `[[image]]` declares with `VOLUME`. Only a command that reads the images knows them. */
   readonly imageVolumes?: ReadonlyMap<string, readonly string[]> | undefined;
+  /** These have a `HEALTHCHECK`. The same commands know that. */
+  readonly checkedImages?: ReadonlySet<string> | undefined;
   /** The command reads the images of the services that it applies, and then translates again. */
   readonly readsImages?: boolean | undefined;
   /** The cluster has this stack of the project now. */

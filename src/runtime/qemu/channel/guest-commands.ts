@@ -1,6 +1,7 @@
 /** Runs commands in a guest. guest/agent/commands.c is the other end. */
 import { BlixardError } from "#base/errors.ts";
 import { LimitedBuffer } from "#base/limited-buffer.ts";
+import { exitOfStatus } from "../../guest/guest-events.ts";
 import type { GuestCommand, GuestProcess, GuestProcessExit, TerminalSize } from "../../guest-channel.ts";
 import type { StreamRequest } from "./agent-port.ts";
 import type { AgentStream } from "./agent-stream.ts";
@@ -59,11 +60,11 @@ function limitSize({ columns, rows }: TerminalSize): TerminalSize {
   return { columns: limit(columns, 80), rows: limit(rows, 24) };
 }
 
-/** The status has the format of wait(2). */
-export function parseWaitStatus([text = ""]: readonly string[]): GuestProcessExit {
-  if (!/^\d{1,5}$/.test(text)) throw interrupted("the guest has not said how the command ended");
-  const signal = Number(text) & 0x7f;
-  return signal === 0 ? { kind: "exited", code: (Number(text) >> 8) & 0xff } : { kind: "killed", signal };
+/** @throws BlixardError GUEST_STREAM_INTERRUPTED */
+function parseWaitStatus([text]: readonly string[]): GuestProcessExit {
+  const exit = exitOfStatus(text);
+  if (exit === undefined) throw interrupted("the guest has not said how the command ended");
+  return exit;
 }
 
 /**

@@ -20,7 +20,8 @@ import type { SecretMask } from "#model/secret/secret-mask.ts";
 import type { SecretValues } from "#model/secret/vm-secrets.ts";
 import { gracePeriodOf } from "#model/vm/guest-timeouts.ts";
 import type { GuestChannel, GuestFigures } from "../../guest-channel.ts";
-import type { GuestBoot, GuestNotice, MachineConsole } from "../../runtime.ts";
+import type { GuestNotice } from "../../guest/guest-events.ts";
+import type { GuestBoot, MachineConsole } from "../../runtime.ts";
 import type { AgentSession, ChannelFault } from "../channel/agent-port.ts";
 import { unavailable, withoutAgent } from "../channel/channel-errors.ts";
 import { type OpenStream, requireSuccess, runCommand } from "../channel/guest-commands.ts";
@@ -28,6 +29,7 @@ import { acceptConnections, connectPort } from "../channel/guest-connections.ts"
 import { createGuestFiles } from "../channel/guest-files.ts";
 import { followNotices } from "../channel/guest-notices.ts";
 import { probePort } from "../channel/guest-probe.ts";
+import { createGuestPrograms, type GuestPrograms } from "../channel/guest-programs.ts";
 import { parseDiskUse, parseFigures, parseReady, parseStatus } from "../channel/guest-reports.ts";
 import { sendSecrets } from "../channel/guest-secrets.ts";
 import { connectSsh } from "../channel/guest-ssh.ts";
@@ -85,6 +87,7 @@ export class AgentLink implements GuestChannel {
   bootId: string | undefined;
   hasSentTelemetry = false;
   readonly secretMask: SecretMask;
+  readonly programs: GuestPrograms;
   readonly #options: AgentLinkOptions;
   readonly #agent: GuestAgent;
   readonly #clock: GuestClock;
@@ -108,6 +111,7 @@ export class AgentLink implements GuestChannel {
       onSession: (session) => this.#inBackground(() => this.#begin(session)),
       onFault: options.onFault,
     });
+    this.programs = createGuestPrograms(this.#open, clock);
     this.#clock = createGuestClock(async (...words) => ask(this.#requireSession(), ...words), clock);
   }
 
@@ -322,11 +326,26 @@ export class AgentLink implements GuestChannel {
   async #sendSecrets(session: AgentSession): Promise<boolean> {
     const { secrets, onSecrets } = this.#options;
     if (secrets === undefined || this.#hasSentSecrets || this.#origin === "arriving") return true;
-    const areAccepted = await succeeds(sendSecrets(session, secrets));
+    const areAccepted = await succeeds(this.#deliverSecrets(session, secrets));
     session.signal.throwIfAborted();
     this.#hasSentSecrets = areAccepted;
     onSecrets(areAccepted);
     return areAccepted;
+  }
+
+  /** Only the guest can say whether it follows a plan, because an image with its own kernel has its own runtime. */
+  async #deliverSecrets(session: AgentSession, secrets: SecretValues): Promise<void> {
+    const { secretPlaces } = this.#options.note;
+    const { programs } = this;
+    if (secretPlaces === undefined || !(await succeeds(ask(session, "programs")))) return sendSecrets(session, secrets);
+    try {
+      await programs.sendSecrets(secretPlaces, secrets, session.signal);
+    } catch (error) {
+      if (!session.signal.aborted)
+        this.#options.onWarning(`The guest refuses a secret: ${toBlixardError(error).message}.`);
+      throw error;
+    }
+    if (this.#origin === "private") await programs.restartForSecrets(secrets, session.signal);
   }
 
   /** The guest works even if the command fails, so that is only a warning. The boot timeout limits its time. */

@@ -19,7 +19,7 @@ interface FailingCheckOptions {
 const QUESTIONS = { initialMs: 3000, maximumMs: 30_000 };
 const QUESTION = { kind: "request", words: ["hook", "describe-check"] } as const;
 const MAXIMUM_ANSWER_BYTES = 16 * 1024;
-/** The agent itself listens there. */
+/** The agent itself listens there, at localhost. */
 const OTLP_PORTS: ReadonlySet<number> = new Set([4317, 4318]);
 
 /** It ends when the guest is ready, with the session, or at once for a guest of Blixard 0.1, which lacks the hook. */
@@ -81,7 +81,7 @@ function listenersIn(answer: string): readonly Listener[] {
     .split("\n")
     .slice(1)
     .flatMap((line) => parseListener(line) ?? []);
-  return listeners.filter(({ port }) => !OTLP_PORTS.has(port));
+  return listeners.filter(({ port, isLocal }) => !isLocal || !OTLP_PORTS.has(port));
 }
 
 /** The kernel writes each 32 bits of an address with the lowest byte first. Source: proc_net_tcp in its documentation. */

@@ -26,7 +26,9 @@ export function vmDirectoryOf(vmsDir: string, vmId: string) {
     baggage: join(root, "baggage"),
     /** Shell command that says whether the guest is ready. */
     readyCommand: join(root, "ready-command"),
-    /** Environment, command and user for the program of a container image. They may contain secrets. */
+    /** Environment, command and user for the programs of a container image. They may contain passwords. */
+    guestPlan: join(root, "plan"),
+    /** The same for the runtime of 0.2.0. */
     container: join(root, "container"),
     /** The files that the guest mounts. They may contain secrets. */
     filesArchive: join(root, "files.tar"),

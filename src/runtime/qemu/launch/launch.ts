@@ -18,7 +18,8 @@ import { checkBaseline, claimCopyAtRest, startWithCopy } from "#disks/protocol/s
 import { createSenderFiles } from "#disks/qemu/sender-files.ts";
 import { machineNameOf } from "../plan/qemu-arguments.ts";
 import { buildCloudInitSeed } from "./cloud-init-seed.ts";
-import { containerSettings } from "../seed/container-settings.ts";
+import { encodePlan } from "../../guest/plan-format.ts";
+import { earlierContainerSettings } from "../saved/earlier-container-settings.ts";
 import { readFilesDisk } from "../seed/files-disk.ts";
 import type { QemuDisk, QemuPlan } from "../plan/qemu-plan.ts";
 import type { QemuMachine } from "../machine/qemu-machine.ts";
@@ -32,7 +33,14 @@ import {
   replaceRootDisk,
 } from "#disks/qemu/root-disk.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
-import { hasHypervisorEgress, type Launch, type MadeParts, needsUefi, planLaunch } from "./plan-launch.ts";
+import {
+  hasHypervisorEgress,
+  type Launch,
+  type LaunchPlan,
+  type MadeParts,
+  needsUefi,
+  planLaunch,
+} from "./plan-launch.ts";
 import { makeArrivalDirectory } from "../transfer/receive-guest.ts";
 import { findResumeSource } from "../saved/resume-source.ts";
 import { planStartError } from "./start-error.ts";
@@ -243,8 +251,10 @@ async function startMachine(launch: Launch, made: MadeParts): Promise<QemuMachin
   // It boots from the disks of a template, or arrives with its own. So it will never continue from the template.
   const isBeyondTemplate = saved === undefined ? request.image.guest !== undefined : saved.memory === "arriving";
   if (isBeyondTemplate) await replaceDurableFile(directory.continued, "");
-  const { plan, note, command } = planLaunch({ ...launch, ...made, hasVhost: await hasVhost(host) });
-  await tracing.span(vmFiles, { attributes: vmAttributes(request) }, () => writeGuestFiles(launch, plan));
+  const { plan, guestPlan, note, command } = planLaunch({ ...launch, ...made, hasVhost: await hasVhost(host) });
+  await tracing.span(vmFiles, { attributes: vmAttributes(request) }, () =>
+    writeGuestFiles(launch, { plan, guestPlan }),
+  );
   if (request.arriving !== undefined) {
     await makeArrivalDirectory(directory.guest, host.confinement.userOf(request.vmId));
   }
@@ -287,13 +297,20 @@ async function hasVhost({ capabilities, client }: OfferingHost): Promise<boolean
 }
 
 /** Files for the guest, which only the user of its hypervisor may read. */
-async function writeGuestFiles({ request, directory, host }: Launch, plan: QemuPlan): Promise<void> {
+async function writeGuestFiles(
+  { request, directory, host }: Launch,
+  { plan, guestPlan }: Pick<LaunchPlan, "plan" | "guestPlan">,
+): Promise<void> {
   const { vmId, spec, trace } = request;
   const hasTelemetry = plan.keepsOtlpPorts !== true;
   const files = [
     [directory.baggage, plan.hasBaggage ? (trace?.baggage ?? "") : undefined],
     [directory.readyCommand, plan.hasReadyCommand ? spec.readyCommand : undefined],
-    [directory.container, containerSettings(spec, request.mustPassCheck)],
+    [directory.guestPlan, plan.hasGuestPlan ? guestPlan && encodePlan(guestPlan) : undefined],
+    [
+      directory.container,
+      plan.hasContainerSettings ? earlierContainerSettings(spec, request.mustPassCheck) : undefined,
+    ],
     [directory.filesArchive, plan.hasFiles ? readFilesDisk(spec.files, request.image) : undefined],
     [directory.seed, plan.hasSeed ? buildCloudInitSeed({ ...spec, ...plan, hasTelemetry }) : undefined],
   ] as const;

@@ -15,7 +15,10 @@ import { formatTraceparent } from "#trace/w3c-trace-context.ts";
 import { hiddenValuesOf } from "../../hidden-values.ts";
 import type { LaunchRequest } from "../../runtime.ts";
 import { POWER_OFF_LINE } from "../channel/frames.ts";
-import { containerSettings } from "../seed/container-settings.ts";
+import type { GuestPlan } from "../../guest/plan-format.ts";
+import { secretPlacesOf } from "../../guest/plan-secrets.ts";
+import { earlierContainerSettings } from "../saved/earlier-container-settings.ts";
+import { planGuestOf } from "./guest-plan.ts";
 import { requireTscFrequency } from "../host/host-tsc.ts";
 import type { DiskAccess } from "../host/host-io.ts";
 import { planGroupLimits } from "../plan/group-limits.ts";
@@ -73,6 +76,8 @@ interface LaunchInput extends Omit<Launch, "signal">, MadeParts {
 
 export interface LaunchPlan {
   readonly plan: QemuPlan;
+  /** Undefined: the image is not that of a container. */
+  readonly guestPlan: GuestPlan | undefined;
   readonly note: InstanceNote;
   readonly command: GuestCommand;
 }
@@ -81,8 +86,9 @@ export interface LaunchPlan {
 export function planLaunch(input: LaunchInput): LaunchPlan {
   const hardware = planHardware(input.request, input.host, input.saved?.machine);
   const plan = planMachine(input, hardware);
-  const note = planNote(input, plan, hardware);
-  return { plan, note, command: planCommand(input, plan, note) };
+  const guestPlan = input.request.image.config && planGuestOf(input.request, { accelerator: plan.accelerator });
+  const note = { ...planNote(input, plan, hardware), secretPlaces: guestPlan && secretPlacesOf(guestPlan) };
+  return { plan, guestPlan, note, command: planCommand(input, plan, note) };
 }
 
 function planHardware(request: LaunchRequest, host: OfferingHost, saved: SavedMachine | undefined): BareMachine {
@@ -128,7 +134,8 @@ function planMachine(input: LaunchInput, hardware: BareMachine): QemuPlan {
     traceparent: trace === undefined ? undefined : formatTraceparent(trace),
     hasReadyCommand: spec.readyCommand !== "",
     ...(usesHealthCheck(request) && { hasHealthCheck: true }),
-    hasContainerSettings: containerSettings(spec) !== undefined,
+    ...(saved === undefined && image.config !== undefined && { hasGuestPlan: true }),
+    hasContainerSettings: hardware.runtime === undefined && earlierContainerSettings(spec) !== undefined,
     ...(spec.files.length > 0 && { hasFiles: true }),
     hasSecrets: hasSecrets(spec),
     guestDisks: spec.disks.map((disk, index) => guestDiskWord(disk, disk.volume?.slot ?? index)),

@@ -2,6 +2,7 @@
 import type { GroupLimits, GuestReport } from "#guardian/protocol.ts";
 import type { SavedMachine } from "#model/image/image.ts";
 import type { PublishedPort } from "#model/vm/vm-network.ts";
+import type { SecretPlaces } from "../../guest/plan-secrets.ts";
 import type { QemuPlan } from "./qemu-plan.ts";
 
 export interface InstanceNote {
@@ -24,6 +25,8 @@ export interface InstanceNote {
   readonly mustReport: boolean;
   /** The program of its container image gets at most this time to end. Undefined: only the stop timeout limits it. */
   readonly gracePeriodMs?: number | undefined;
+  /** Undefined: the guest has no plan. */
+  readonly secretPlaces?: SecretPlaces | undefined;
   /** Runs after the renewal of a guest from a template. Empty: none. */
   readonly renewCommand: string;
   readonly publishedPorts: readonly PublishedPort[];

@@ -240,6 +240,8 @@ function firmwareArguments(plan: QemuPlan): string[] {
     plan.hasFrequentMetrics && "with-frequent-metrics,string=yes",
     plan.hasHealthCheck && "with-health-check,string=yes",
     plan.hasSecrets && "with-secrets,string=yes",
+    // Only a boot has it, so it sorts last.
+    plan.hasGuestPlan && `workload-plan,file=${openedFile(plan, "guestPlan")}`,
   ];
   return entries.flatMap((entry) => (entry ? ["-fw_cfg", `name=opt/org.blixard/${entry}`] : []));
 }

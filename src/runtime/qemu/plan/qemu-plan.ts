@@ -49,7 +49,9 @@ export interface QemuPlan {
   readonly hasReadyCommand?: boolean;
   /** The guest is ready when the health check of its container image has passed. */
   readonly hasHealthCheck?: boolean;
-  /** One of the opened files contains settings for the program of a container image. */
+  /** One of the opened files contains the plan for the programs of a container image. */
+  readonly hasGuestPlan?: boolean;
+  /** One of the opened files contains their settings for the runtime of 0.2.0. */
   readonly hasContainerSettings?: boolean;
   /** One of the opened files is an archive with the user's files. */
   readonly hasFiles?: boolean;
@@ -131,6 +133,7 @@ export function planOpenedFiles(plan: QemuPlan) {
     plan.hasBaggage && "baggage",
     plan.hasReadyCommand && "readyCommand",
     plan.hasContainerSettings && "container",
+    plan.hasGuestPlan && "guestPlan",
     plan.hasSeed && "seed",
     plan.hasFiles && "filesArchive",
     memory?.kind === "private" && "memory",

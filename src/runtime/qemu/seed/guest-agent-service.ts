@@ -70,10 +70,12 @@ set -- $state/bin/blixard-agent serve state=$state telemetry=$telemetry
 [ ! -e /sys/fs/cgroup/cgroup.controllers ] || set -- "$@" groups=/sys/fs/cgroup
 ! systemctl show-environment 2>/dev/null | grep -qE '^OTEL_EXPORTER_OTLP_(ENDPOINT|PROTOCOL)=' || variables=
 echo "$variables" >$state/variables
+# shellcheck disable=SC2086 # Each word is a variable.
 printf '%s\000' root '' $variables >$state/defaults
 if [ -d /run/systemd/system ]; then
 	read -r traceparent 2>/dev/null </sys/firmware/qemu_fw_cfg/by_name/opt/org.blixard/traceparent/raw
 	# Only variables that are set in this way can be removed again. Those of a unit come first.
+	# shellcheck disable=SC2086 # Each word is a variable.
 	[ -z "$variables" ] || systemctl set-environment $variables
 	[ -z "$traceparent" ] || systemctl set-environment "TRACEPARENT=$traceparent"
 	# It starts before the services and ends after them, so it relays all of their telemetry. In the root slice, it goes
@@ -96,9 +98,7 @@ await_units() {
 find_user() {
 	user=root
 	while IFS=: read -r name _ uid _ _ home _; do
-		[ "$uid" -ge 1000 ] && [ "$uid" -lt 60000 ] && [ -s "$home/.ssh/authorized_keys" ] || continue
-		user=$name
-		break
+		[ "$uid" -ge 1000 ] && [ "$uid" -lt 60000 ] && [ -s "$home/.ssh/authorized_keys" ] && user=$name && break
 	done </etc/passwd
 }
 
@@ -111,12 +111,13 @@ await_users() {
 		while [ -d "/proc/$(cat $state/cloud-init.pid)" ]; do sleep 1; done
 	fi
 	find_user
+	# shellcheck disable=SC2046 # Each word is a variable.
 	printf '%s\000' "$user" '' $(cat $state/variables) >$state/defaults.$$ && mv $state/defaults.$$ $state/defaults
 }
 
 # when PROPERTY [UNIT]: a time stamp of systemd, in seconds since the kernel started
 when() {
-	time=$(systemctl show --value --property="$@" 2>/dev/null)
+	time=$(systemctl show --value --property "$@" 2>/dev/null)
 	printf %07d "$((time + 0))" | sed 's/......$/.&/'
 }
 
@@ -136,15 +137,7 @@ await_boot() {
 
 # Otherwise, a service that restarts weeks later would join the trace of the boot.
 announced() { ! has_systemd || systemctl unset-environment TRACEPARENT; }
-find_patience() { echo 0; }
-run_script() (
-	for variable in $(cat $state/variables); do export "$variable"; done
-	export_secrets
-	exec /bin/sh -c "$1"
-)
-as_root() { "$@"; }
-share_secret() { :; }
-use_secrets() { :; }
+run_script() (export_variables && exec /bin/sh -c "$1")
 power_off() { systemctl poweroff 2>/dev/null || poweroff; }
 
 # All other programs are frozen meanwhile, also systemd.
@@ -183,7 +176,7 @@ describe_ssh() {
 }
 
 serve_ssh() {
-	find_sshd && mkdir -p -m 755 /run/sshd
+	find_sshd && { [ -d /run/sshd ] || mkdir -m 755 /run/sshd; }
 	# sshd looks up a name several times. The name servers may be those of the machine's former network.
 	RES_OPTIONS='timeout:1 attempts:1' exec "$sshd" -i 2>/dev/null
 }

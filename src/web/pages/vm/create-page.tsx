@@ -21,7 +21,7 @@ const groups: readonly (readonly [title: string, names: string])[] = [
   ["Login and first boot", "sshKey userData hostname"],
   [
     "Container",
-    "env command entrypoint user workdir init stopSignal readOnly tmpfs shmSize sysctl ulimit addHost secretMode program startAfter readyPatience",
+    "env command entrypoint user workdir init stopSignal readOnly tmpfs shmSize sysctl ulimit addHost secretMode program startAfter readyPatience readyInterval readyStartPeriod readyStartInterval",
   ],
   ["Network", "egress egressRange address alias macAddress"],
   ["Placement", "placement constraint affinity antiAffinity onNodeLoss failoverDelay acceptDiskLoss"],

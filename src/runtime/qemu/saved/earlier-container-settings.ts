@@ -1,6 +1,9 @@
 /**
- * Settings of a VM for the program of its container image, as a shell script. `guest/boot/enter-container` runs it
- * after the functions that the import has written (`src/image/convert/convert-oci.ts`), and describes them.
+ * Writes a VM's settings as the shell script that the runtime of 0.2.0 sources. Today's runtime gets a plan instead.
+ *
+ * That runtime lives on in guests that 0.2.0 has booted, in their templates and suspensions, and in images with a kernel of
+ * their own. Such a guest reads the script from QEMU again for each restart of a program and each login, with the size that
+ * the script had at the boot. So the same settings must give the same bytes for ever: never add to this file.
  */
 import { quoteForShell, quoteWordsForShell } from "#base/shell-words.ts";
 import { TAR_BLOCK_BYTES } from "#base/tar-header.ts";
@@ -28,7 +31,7 @@ import {
   type ProgramSettings,
   type VmProgram,
 } from "#model/vm/vm-programs.ts";
-import { packedBytesOf } from "./files-disk.ts";
+import { packedBytesOf } from "../seed/files-disk.ts";
 
 /** What the main program and further ones have in common. */
 interface Settings extends Omit<ProgramSettings, "image" | "volumes"> {
@@ -41,7 +44,7 @@ interface Settings extends Omit<ProgramSettings, "image" | "volumes"> {
 const WITHOUT_HEALTH_CHECK = "with_health_check() { :; }";
 
 /** Undefined: the image decides everything. */
-export function containerSettings(spec: VmSpec, mustPassCheck = false): string | undefined {
+export function earlierContainerSettings(spec: VmSpec, mustPassCheck = false): string | undefined {
   const main = programLines(spec, { ...spec, name: MAIN_PROGRAM });
   const lines = [
     ...(spec.programs.length === 0 ? main : linesOfSeveral(spec, main)),
@@ -132,7 +135,6 @@ function define(name: string, commands: readonly string[]): readonly string[] {
   return commands.length === 0 ? [] : [`${name}() { ${commands.join(" && ")}; }`];
 }
 
-/** `guest/agent/namespaces.c` reads them. */
 function optionLines({ init, readOnly, sysctls, ulimits }: Settings): readonly string[] {
   const options = [
     ...(init === true ? ["init"] : []),
