@@ -9,6 +9,7 @@ export const BENCHMARKS: Readonly<Record<string, () => Promise<BenchmarkRow[]>>>
   "record-cell": async () => (await import("./record-cell.ts")).benchRecordCell(),
   "decode-calls": async () => (await import("./decode-calls.ts")).benchDecodeCalls(),
   "forward-spans": async () => (await import("./forward-spans.ts")).benchForwardSpans(),
+  "call-history": async () => (await import("./call-history.ts")).benchCallHistory(),
   history: async () => (await import("./history.ts")).benchHistory(),
   "scrape-series": async () => (await import("./scrape-series.ts")).benchScrapeSeries(),
   "vm-list": async () => (await import("./vm-list.ts")).benchVmList(),

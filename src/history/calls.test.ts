@@ -201,6 +201,19 @@ describe("the history of calls", () => {
     );
   });
 
+  test("writes the batches of a step soon after its end, also if nobody reads", async (context) => {
+    const bench = openHistoryBench(context);
+    await beginDay(bench);
+    bench.history.start();
+    const isWritten: boolean[] = [];
+    for (let second = 0; second < 15; second++) {
+      if (second < 10) add(bench);
+      await bench.clock.advance(1000);
+      isWritten.push(bench.folder.has("calls.db"));
+    }
+    assert.deepEqual([isWritten[8], isWritten[14], sumOf((await read(bench)).rows)], [false, true, 10]);
+  });
+
   test("begins again after its file was damaged", async (context) => {
     const bench = openHistoryBench(context);
     add(bench);

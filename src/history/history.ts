@@ -77,7 +77,7 @@ export function createHistory({ link, limitBytes, clock, telemetry }: HistoryOpt
   });
   const task = { name: "history", warning: "cannot write the history", clock, backoff: FLUSH_INTERVAL_MS } as const;
   const flushing = telemetry.tasks.repeat(task, async () => {
-    await queue.flush();
+    await queue.flushEnded();
     if (problem !== undefined) throw problem.error;
     return FLUSH_INTERVAL_MS;
   });

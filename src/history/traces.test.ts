@@ -20,6 +20,30 @@ const web = aVm("web");
 const OF_CLUSTER = { holder: "cluster", isExported: false };
 const ofShop = { "blixard.project.name": "shop" };
 
+test("a search finds a request by its path, and by attributes of any type, also of its VM", async (context) => {
+  const bench = openHistoryBench(context);
+  const [traceId, path] = [newTraceId(), { "http.target": "/orders/4711?key=hunter2" }];
+  const attributes = { "order.items": 3, "order.paid": true, "order.id": "A-4711" };
+  const vm = aVm("web-1", "shop", "web");
+  bench.send(vm, [
+    { traceId, name: "HTTP GET", attributes: path },
+    { name: "GET /cart/{id}", attributes: { "url.path": "/cart/7" } },
+  ]);
+  for (const request of encodeRequests([buildSpan({ traceId, parentSpanId: "a".repeat(16), attributes })]).requests)
+    bench.history.spans.keepOfVm({ vm, request });
+  await bench.pass(SEALING_MS);
+  const namesOf = async (query: Parameters<typeof bench.list>[0]) => (await bench.list(query)).map(({ name }) => name);
+  const wanted = { "order.items": "3", "order.paid": "true", "blixard.group.version": "1" };
+  assert.deepEqual(await namesOf({ attributes: wanted }), ["GET /orders/4711"]);
+  assert.deepEqual(await namesOf({ text: "/CART/7" }), ["GET /cart/{id}"]);
+  for (const query of [
+    { text: "hunter2" },
+    { attributes: { "order.items": "4" } },
+    { attributes: { ...wanted, ...path } },
+  ])
+    assert.deepEqual(await namesOf(query), []);
+});
+
 describe("a trace", () => {
   test("is whole at once, after it was sealed, after a restart, and over midnight", async (context) => {
     const bench = openHistoryBench(context);

@@ -7,7 +7,7 @@ import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 import { spanEncoding } from "#telemetry/otlp/encode/encode-spans.ts";
 import { RequestQueue } from "#telemetry/otlp/request-queue.ts";
 import { holderOfProject, type SpanKeeper, type TracePart } from "#telemetry/span-keeper.ts";
-import { createCallQueue } from "./calls/call-queue.ts";
+import { createCallQueue, type SentCalls } from "./calls/call-queue.ts";
 import type { SeriesPoint } from "./chart-file.ts";
 import type { HistoryReport, LossReason } from "./history-files.ts";
 import type { HistoryLink } from "./history-link.ts";
@@ -27,6 +27,8 @@ export interface WriteQueue extends SpanKeeper {
   isEmpty(): boolean;
   /** Resolves when the files have answered. It never rejects. */
   flush(): Promise<void>;
+  /** Does the same, but the calls of the present step may stay. */
+  flushEnded(): Promise<void>;
 }
 
 /** So much may wait for a disk that is slow. One holder gets half. */
@@ -69,11 +71,10 @@ export function createWriteQueue({ link, clock, onReport, onFailure, onLost }: W
     }
   }
 
-  async function flush(): Promise<void> {
+  async function write(sentCalls: SentCalls): Promise<void> {
     encodeOwnSpans();
     const [sent, sentPoints] = [batches.splice(0), points.splice(0)];
     const sizes = sent.map(({ holder, request }) => ({ holder, bytes: request.bytes.length }));
-    const sentCalls = calls.take();
     let hasCalls = false;
     unsentBytes = 0;
     try {
@@ -94,8 +95,10 @@ export function createWriteQueue({ link, clock, onReport, onFailure, onLost }: W
     }
   }
 
+  const flushEnded = (): Promise<void> => write(calls.take(clock.now()));
+
   function flushIfEnough(): void {
-    if (unsentBytes >= ENOUGH.bytes || points.length >= ENOUGH.points) flush().catch(onFailure);
+    if (unsentBytes >= ENOUGH.bytes || points.length >= ENOUGH.points) flushEnded().catch(onFailure);
   }
 
   return {
@@ -124,7 +127,8 @@ export function createWriteQueue({ link, clock, onReport, onFailure, onLost }: W
       if (!calls.add(batch)) onLost("queue_full", { spans: 0, points: batch.counted.length });
     },
     isEmpty: () => ownSpans.length + batches.length + points.length === 0 && calls.isEmpty(),
-    flush,
+    flush: () => write(calls.take()),
+    flushEnded,
   };
 }
 

@@ -8,7 +8,12 @@ import {
   ListCallsRequestSchema,
   type ListCallsResponse,
 } from "#gen/api/blixard/v1/call_pb.ts";
-import { type CallOrder as OrderWord, DEFAULT_PERIOD_MS, type Period } from "#model/calls/call-query.ts";
+import {
+  type CallOrder as OrderWord,
+  DEFAULT_PERIOD_MS,
+  type Period,
+  SHORTEST_STEP_MS,
+} from "#model/calls/call-query.ts";
 import { optionalTimeToMessage, timeToMessage } from "#wire/common-codec.ts";
 import { createEnumCodec } from "#wire/enum-codec.ts";
 import { timestampMs } from "./time.ts";
@@ -52,7 +57,8 @@ export async function askForCalls(
 ): Promise<ListCallsResponse> {
   const lengthMs = version !== 0 || comparison?.kind === "version" ? PERIOD_OF_VERSIONS_MS : DEFAULT_PERIOD_MS;
   const endMs = Math.min(chosen.endMs ?? nowMs, nowMs);
-  const startMs = chosen.startMs ?? endMs - lengthMs;
+  // Nodes count whole steps, so the period before would otherwise share one with this.
+  const startMs = Math.floor((chosen.startMs ?? endMs - lengthMs) / SHORTEST_STEP_MS) * SHORTEST_STEP_MS;
   // Without an end, the clock of the cluster says when the present is.
   const period = { startTime: timeToMessage(startMs), endTime: optionalTimeToMessage(chosen.endMs), version };
   const request = {

@@ -61,9 +61,9 @@ export function showCalls(spans: readonly Span[], keepsAll: boolean): readonly S
     });
 }
 
-/** The node has learned this from the database itself. */
+/** The node has learned from the database what a call waited for, or which statement TLS has hidden. */
 function isAskedOfDatabase(span: Span): boolean {
-  return !isReadCall(span) && (span.name === "db.activity" || "blixard.db.wait.type" in span.attributes);
+  return span.kind === SpanKind.INTERNAL && span.name === "db.activity";
 }
 
 /** The legend of the marks that these spans have. */

@@ -54,12 +54,12 @@ function numberText(value: number | undefined): string {
   );
 }
 
-export function callRateText({ callsPerSecond }: CallFigures): string {
+export function callRateText({ callsPerSecond }: Pick<CallFigures, "callsPerSecond">): string {
   if (callsPerSecond === undefined) return "";
   return callsPerSecond > 0 && callsPerSecond < 0.01 ? "<0.01/s" : perSecondText(callsPerSecond);
 }
 
-export function failedText({ failures, calls }: CallFigures): string {
+export function failedText({ failures, calls }: Pick<CallFigures, "failures" | "calls">): string {
   const percent = calls === 0 ? 0 : (100 * failures) / calls;
   // A single success or failure must not be rounded away.
   return percent > 99 && percent < 100 ? ">99%" : `${numberText(percent)}%`;
@@ -107,21 +107,26 @@ function addedText({ addedSeconds = 0 }: CallRow): string {
 /** These sentences say what the figures lack. */
 export function callNotes(response: ListCallsResponse): readonly string[] {
   const { silentNodeIds, lossyNodeIds, partial, links, baseline } = response;
-  const nameOf = createEndTexts(response);
-  const unread = links
-    .filter(({ protocol, figures }) => protocol === "tls" && figures?.calls)
-    .map(({ caller, callee }) => `${nameOf(caller)} to ${nameOf(callee)}`);
   const lacksBaseline = baseline !== undefined && links.length > 0 && links.every((link) => !link.baseline?.calls);
   return [
     silentNodeIds.length > 0 && `Calls may be missing, because ${someNames(silentNodeIds, NAMED)} did not answer.`,
     lossyNodeIds.length > 0 &&
       `The counts are too low, because ${someNames(lossyNodeIds, NAMED)} dropped packets or counts in this period.`,
     partial && "Calls are missing, because adding them up took too long. Ask for a shorter period.",
-    unread.length > 0 &&
-      `TLS hides the calls from ${someNames([...new Set(unread)], NAMED)}, so only the waits for their answers are listed.`,
     lacksBaseline && "The other period has no calls, so every row is new.",
   ].filter((note) => note !== false);
 }
 
+/** Nearly every program calls something with TLS, so this is no warning. */
+export function unreadNotes(response: ListCallsResponse): readonly string[] {
+  const nameOf = createEndTexts(response);
+  const unread = response.links
+    .filter(({ protocol, figures }) => protocol === "tls" && figures?.calls)
+    .toSorted((one, other) => Number(one.callee?.kind === "outside") - Number(other.callee?.kind === "outside"))
+    .map(({ caller, callee }) => `${nameOf(caller)} to ${nameOf(callee)}`);
+  const names = someNames([...new Set(unread)], NAMED);
+  return names === "" ? [] : [`TLS hides the calls from ${names}, so only the waits for their answers are listed.`];
+}
+
 export const NO_CALLS =
-  "The nodes have counted no such calls. They read the traffic of private networks, but not that within one VM.";
+  "The nodes have counted no such calls. They read the traffic of private networks, but not that within one VM, nor that of a project that has turned this off.";

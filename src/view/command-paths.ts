@@ -19,6 +19,7 @@ const pages: readonly (readonly [pattern: string, pathOf: (...words: string[]) =
   [`applies ${NAME}`, (id = "") => applyPath(id)],
   [`explain ([a-z]+) ${NAME}`, pathOfObject],
   [`([a-z]+(?: [a-z]+)?) get ${NAME}`, pathOfObject],
+  ["calls", () => "/calls"],
   ["trash list", () => "/trash"],
 ];
 

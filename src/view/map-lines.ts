@@ -1,5 +1,5 @@
-/** Turns the map of a network into coordinates, and gives each label a place where it covers no other one. Pure. */
-import type { MapLink, MapPlace } from "./network-map.ts";
+/** Turns a map into coordinates, and gives each label a place where it covers no other one. Pure. */
+import type { MapLink, MapPlace } from "./map-layout.ts";
 
 export const BOX = { width: 136, height: 42 };
 export const STEP = { x: 290, y: 80 };
@@ -27,10 +27,10 @@ interface Label {
   readonly y: number;
 }
 
-export interface MapLine extends MapLink {
+export interface MapLine extends Omit<MapLink, "label"> {
   /** There is a curve between two columns, and a straight line through a column. */
   readonly curves: readonly Curve[];
-  /** Undefined if the line has no ports, or no room for them. */
+  /** Undefined if the line has no label, or no room for it. */
   readonly label: Label | undefined;
 }
 
@@ -58,9 +58,9 @@ export function planLines(links: readonly MapLink[]): readonly MapLine[] {
   return lines
     .toSorted((one, other) => riseOf(one) - riseOf(other))
     .map((line) => {
-      if (line.ports.length === 0) return { ...line, label: undefined };
+      if (line.label === "") return { ...line, label: undefined };
       const label = line.curves
-        .flatMap((curve) => placesOn(curve, labelText(line), byColumn.get(curve.x1) ?? []))
+        .flatMap((curve) => placesOn(curve, line.label, byColumn.get(curve.x1) ?? []))
         .toSorted((one, other) => other.clearance - one.clearance)
         .find((place) => !labels.some((other) => overlap(place, other)));
       if (label !== undefined) labels.push(label);
@@ -70,10 +70,6 @@ export function planLines(links: readonly MapLink[]): readonly MapLine[] {
 
 function riseOf({ curves }: Pick<MapLine, "curves">): number {
   return curves.reduce((sum, { y1, y2 }) => sum + Math.abs(y2 - y1), 0);
-}
-
-function labelText({ kind, ports }: MapLink): string {
-  return `${kind === "refused" ? "✗ " : ""}${ports[0]}${ports.length > 1 ? ` +${ports.length - 1}` : ""}`;
 }
 
 /** `clearance` is the distance to the next line. Where lines cross, a label would seem to belong to both. */

@@ -1,4 +1,5 @@
 /** Addresses of the console's pages. */
+import type { Period } from "#model/calls/call-query.ts";
 
 export function vmPath(name: string): string {
   return `/vms/${encodeURIComponent(name)}`;
@@ -23,6 +24,32 @@ export function findPath(text: string): string {
 /** Lists the traces of a group or a route. */
 export function tracesPath(kind: "group" | "route", name: string): string {
   return `/traces?${new URLSearchParams({ of: `${kind}/${name}` }).toString()}`;
+}
+
+interface RequestFilter {
+  /** `group/web`, `route/shop` or `vm/db`. */
+  readonly of?: string;
+  readonly attributes?: Readonly<Record<string, string>>;
+  readonly failed?: boolean;
+}
+
+/** Lists the requests of a period, the slowest first. */
+export function requestsPath(period: Period, { of = "", attributes = {}, failed = false }: RequestFilter): string {
+  const own = { of, ...timesOf(period), order: "slowest", from: "programs", failed: failed ? "yes" : "" };
+  const pairs = Object.entries(attributes).map((pair) => ["attribute", pair.join("=")]);
+  return `/traces?${new URLSearchParams([...Object.entries(own).filter(([, value]) => value !== ""), ...pairs]).toString()}`;
+}
+
+/** @param sources such as `vm/db` */
+export function logsPath(sources: readonly string[], period: Period, traceId: string): string {
+  const { since, until } = timesOf(period);
+  const parameters = { of: sources.join(), "log-since": since, "log-until": until, trace: traceId };
+  return `/logs?${new URLSearchParams(parameters).toString()}`;
+}
+
+/** Somebody in another time zone may open the link. */
+function timesOf({ startMs, endMs }: Period): { readonly since: string; readonly until: string } {
+  return { since: new Date(startMs).toISOString(), until: new Date(endMs).toISOString() };
 }
 
 export function applyPath(id: string): string {

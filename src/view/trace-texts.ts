@@ -116,7 +116,7 @@ export function shortName(name: string): string {
 }
 
 /** `vm.wait for the scheduler`, or `GET /customers` */
-function nameOf(span: Span): string {
+export function nameOf(span: Span): string {
   const { name, attributes } = span;
   if (!span.guest && "blixard.edge.request.result" in attributes) return nameOfRequest(name, textOf(span, "url.path"));
   if (span.guest && span.kind === SpanKind.SERVER)

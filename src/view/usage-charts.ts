@@ -1,6 +1,7 @@
 /** Computes the charts of a VM or node, and where events are marked on them. Pure. */
 import type { TimelineEntry } from "#gen/api/blixard/v1/explain_pb.ts";
 import type { Usage } from "#gen/api/blixard/v1/usage_pb.ts";
+import type { Period } from "#model/calls/call-query.ts";
 import { timestampMs } from "./time.ts";
 import { bytesText, cpuText, latencyText, loadText, perSecondText, rateText } from "./usage-texts.ts";
 
@@ -83,6 +84,16 @@ export function planMarks(entries: readonly TimelineEntry[], startMs: number, en
     else marks.push({ number: marks.length + 1, timeMs: timeOf(entry), entries: [entry] });
   }
   return marks;
+}
+
+const MINUTE_MS = 60_000;
+
+/** Returns the time that a point stands for, and at least its minute. */
+export function periodOfPoint({ timesMs }: Charts, index: number): Period {
+  const [first = 0, second = 0] = timesMs;
+  const lengthMs = Math.max(MINUTE_MS, second - first);
+  const startMs = Math.floor((timesMs[index] ?? 0) / lengthMs) * lengthMs;
+  return { startMs, endMs: startMs + lengthMs };
 }
 
 const badKinds: ReadonlySet<string> = new Set([

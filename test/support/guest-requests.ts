@@ -6,7 +6,12 @@ import { ExportMetricsServiceRequestSchema } from "#gen/otlp/opentelemetry/proto
 import { ExportTraceServiceRequestSchema } from "#gen/otlp/opentelemetry/proto/collector/trace/v1/trace_service_pb.ts";
 import type { KeyValueSchema } from "#gen/otlp/opentelemetry/proto/common/v1/common_pb.ts";
 import { AggregationTemporality } from "#gen/otlp/opentelemetry/proto/metrics/v1/metrics_pb.ts";
-import { type Span, SpanSchema, Status_StatusCode } from "#gen/otlp/opentelemetry/proto/trace/v1/trace_pb.ts";
+import {
+  type Span,
+  Span_SpanKind,
+  SpanSchema,
+  Status_StatusCode,
+} from "#gen/otlp/opentelemetry/proto/trace/v1/trace_pb.ts";
 
 type Texts = Readonly<Record<string, string>>;
 
@@ -26,7 +31,7 @@ export interface GuestSpanOptions {
   readonly attributes?: Texts;
   readonly hasError?: boolean;
   /** Default: it is the span of a server. */
-  readonly isClient?: boolean;
+  readonly kind?: Span_SpanKind;
 }
 
 export function aGuestSpan(options: GuestSpanOptions = {}): Span {
@@ -38,7 +43,7 @@ export function aGuestSpan(options: GuestSpanOptions = {}): Span {
     spanId: idOf(options.spanId, 8),
     parentSpanId: idOf(options.parentSpanId, 0),
     name,
-    kind: options.isClient === true ? 3 : 2,
+    kind: options.kind ?? Span_SpanKind.SERVER,
     startTimeUnixNano: nanoOf(startTimeMs),
     endTimeUnixNano: nanoOf(startTimeMs + durationMs),
     attributes: keyValues(attributes),

@@ -7,6 +7,7 @@ import { CallerRole } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { inProject, objectPath } from "#view/paths.ts";
 import { launchBrowser } from "./browser.ts";
+import { CALL_TRACE_ID } from "./call-script.ts";
 import { findBarriers, findLayoutFaults, settle } from "./page-checks.ts";
 import { failedRelease, lostNode } from "./problem-script.ts";
 import { openScriptedConsole } from "./scripted-console.ts";
@@ -32,7 +33,10 @@ const views: readonly (readonly [path: string, reveal?: (page: Page) => Promise<
     "/applies",
     "/applies/b7c1d20e44",
     "/vms/db/logs",
+    ...["/calls", "/calls?of=stack/shop/web&compare=versions", "/calls?since=yesterday&until=1h&q=nothing"],
     "/traces",
+    ...["/traces?since=2h&until=1h&attribute=db.query.text%3DSELECT+%3F", `/traces/${CALL_TRACE_ID}`],
+    ...["/logs", `/logs?of=vm/db,group/web&log-since=2h&log-until=1h&trace=${CALL_TRACE_ID}`],
     "/nodes",
     "/nodes/node-1",
     "/cluster",
@@ -138,6 +142,11 @@ test("on a phone, the menu leads to every page", async () => {
 test("markup, escape sequences and endless words of a guest are only text", async () => {
   const markup = `<img src="/x"><b id="hostile">bold</b>`;
   const text = `${markup} \u001B[31m ${"w".repeat(3_000)}`;
+  const call = {
+    operation: text,
+    callee: { kind: "outside", name: `${"w".repeat(240)}.example` },
+    figures: { calls: 1 },
+  };
   const vm = shopVm("db", { warnings: [text], lastExit: { detail: text } });
   await using console = await openScriptedConsole(browser, {
     ...shopScript,
@@ -150,9 +159,10 @@ test("markup, escape sequences and endless words of a guest are only text", asyn
     GetVmUsage: () => ({ current: { usage: {} }, fileSystems: [{ mountPoint: text, usedBytes: Number.NaN }] }),
     GetTrace: () => ({ spans: [{ spanId: "1", name: text, service: text, error: true, statusMessage: text }] }),
     SearchTraces: () => ({ traces: [{ traceId: TRACE_ID, name: text, service: text }] }),
+    ListCalls: () => ({ rows: [call], links: [call] }),
   });
   const { page } = console;
-  for (const path of ["/", "/problems", "/traces", `/traces/${TRACE_ID}`, "/vms/db"]) {
+  for (const path of ["/", "/problems", "/calls", "/traces", `/traces/${TRACE_ID}`, "/vms/db"]) {
     await console.open(path);
     await settle(page);
     await page.getByText(markup).first().waitFor();

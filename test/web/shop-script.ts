@@ -6,7 +6,7 @@ import type { ReadLogsRequest } from "#gen/api/blixard/v1/log_pb.ts";
 import { BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
 import { ImageFileRole } from "#gen/api/blixard/v1/image_pb.ts";
 import { NodeState } from "#gen/api/blixard/v1/node_pb.ts";
-import { CheckOutcome } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { CheckOutcome, type GetTraceRequest } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import {
   type SearchVmsRequest,
   SnapshotGuest,
@@ -18,6 +18,7 @@ import {
   type WatchVmsRequest,
 } from "#gen/api/blixard/v1/vm_pb.ts";
 import { applyScript } from "./apply-script.ts";
+import { CALL_TRACE_ID, callTrace, ListCalls } from "./call-script.ts";
 import { shopGroup } from "./group-script.ts";
 import { shopJob } from "./job-script.ts";
 import { problemScript, serviceEntries } from "./problem-script.ts";
@@ -392,20 +393,24 @@ export const shopScript: Script = {
       failed: index === 1,
     })),
   }),
-  GetTrace: () => ({
-    traceId: TRACE_ID,
-    spans: [
-      span("1", "", "blixard vm create", "blixard-cli", 0, 2_000),
-      span("2", "1", "blixard.v1.VmService/CreateVm", "blixard", 100, 130),
-      span("3", "2", "txn vms", "blixard", 105, 110, attribute("db.system.name", "etcd")),
-      span("4", "2", "vm.wait", "blixard", 130, 500, attribute("blixard.vm.wait_reason", "suitable_node")),
-      span("5", "2", "vm.start", "blixard", 500, 1_900),
-      span("6", "5", "guest.boot", "blixard-guest", 700, 1_900),
-      span("7", "5", "GET /cart", "shop", 1_900, 1_980, {
-        error: true,
-        statusMessage: "the database does not answer",
-        ...attribute("blixard.vm.name", "web-2"),
-      }),
-    ],
-  }),
+  ListCalls,
+  GetTrace: ({ subject }: GetTraceRequest) =>
+    subject.value === CALL_TRACE_ID
+      ? callTrace
+      : {
+          traceId: TRACE_ID,
+          spans: [
+            span("1", "", "blixard vm create", "blixard-cli", 0, 2_000),
+            span("2", "1", "blixard.v1.VmService/CreateVm", "blixard", 100, 130),
+            span("3", "2", "txn vms", "blixard", 105, 110, attribute("db.system.name", "etcd")),
+            span("4", "2", "vm.wait", "blixard", 130, 500, attribute("blixard.vm.wait_reason", "suitable_node")),
+            span("5", "2", "vm.start", "blixard", 500, 1_900),
+            span("6", "5", "guest.boot", "blixard-guest", 700, 1_900),
+            span("7", "5", "GET /cart", "shop", 1_900, 1_980, {
+              error: true,
+              statusMessage: "the database does not answer",
+              ...attribute("blixard.vm.name", "web-2"),
+            }),
+          ],
+        },
 };

@@ -25,7 +25,7 @@ import { mapModel } from "#wire/mapping.ts";
 import { callerOf, principalOf, requestOf } from "../call/call.ts";
 import type { NodePorts, ServerPorts } from "../ports.ts";
 import { createLogLevelHandler } from "./log-level-handler.ts";
-import { createProjectAges } from "./trace/earlier-projects.ts";
+import { createProjectAges } from "./earlier-projects.ts";
 import { gatherTrace, joinHalves, searchList } from "./trace/gather-traces.ts";
 import { createStackNames } from "./trace/stack-names.ts";
 import { visibleSpans } from "./trace/visible-spans.ts";

@@ -4,7 +4,15 @@ import { SearchTracesResponseSchema, TelemetryService, TraceOrder } from "#gen/a
 import { UsageService } from "#gen/api/blixard/v1/usage_pb.ts";
 import { callOrders, callQueryLimits } from "#model/calls/call-query.ts";
 import { askForCalls, attributesOfRow, type Comparison, parseComparison } from "#view/call-choice.ts";
-import { callColumns, callNotes, callsHeading, createEndTexts, NO_CALLS, operationText } from "#view/call-texts.ts";
+import {
+  callColumns,
+  callNotes,
+  callsHeading,
+  createEndTexts,
+  NO_CALLS,
+  operationText,
+  unreadNotes,
+} from "#view/call-texts.ts";
 import { countText } from "#view/counts.ts";
 import { choiceOption, defineCommand, flag, option, textOption } from "../command.ts";
 import type { CommandContext } from "../context.ts";
@@ -88,7 +96,7 @@ export const calls = defineCommand({
     if (examples !== undefined) return showExamples(context, found, examples, order === "failures");
     const arrow = supportsUnicode(io.environment) ? "→" : "->";
     await printer.message(ListCallsResponseSchema, found, (layout) => callLines(found, layout, arrow));
-    await printer.note(...callNotes(found));
+    await printer.note(...callNotes(found), ...unreadNotes(found));
     if (printer.format !== "table" || found.rows.length === 0) return;
     const others = found.rowCount - found.rows.length;
     const more = others === 0 ? "" : `--limit shows up to ${countText(others, "more row")}. `;

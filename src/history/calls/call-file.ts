@@ -4,7 +4,7 @@
  *   blocks   the counts of one project in one step of one level
  *   names    the links and the operations, to which blocks refer by their IDs
  *
- * A batch becomes a block of the finest level. When a step of the next level has ended, its blocks are *rolled up*: their
+ * The batches of 10 s become a block of the finest level. When a step of the next level has ended, its blocks are *rolled up*: their
  * sum becomes a block there. So a step has its own blocks, and the finer ones that are not rolled up yet. The charts add
  * each number to all levels at once, but with thousands of series, that would write gigabytes a day.
  */
@@ -70,15 +70,20 @@ export class CallFile {
   add(batches: readonly CallBatch[], nowMs: number): void {
     const hour = Math.floor(nowMs / HOUR_MS);
     this.database.transaction(() => {
-      for (const { project, timeMs, counted, losses } of batches) {
+      for (const ofStep of Map.groupBy(batches, (batch) => `${floorTo(0, batch.timeMs)} ${batch.project}`).values()) {
+        const { project = "", timeMs = 0 } = ofStep[0] ?? {};
         const [sums, links] = [new SeriesSums(Infinity), new Map<string, number>()];
-        for (const series of counted) {
+        for (const series of ofStep.flatMap(({ counted }) => counted)) {
           const { link, operation } = series;
           const linkId = links.getOrInsertComputed(keyOfLink(link), (text) => this.#idOf(project, true, text, hour));
           const operationId = operation === "" ? OTHER_OPERATIONS : this.#idOf(project, false, operation, hour);
           addCalls(sums.sumOf(linkId, operationId), series);
         }
-        this.#insert({ project, level: 0, startMs: floorTo(0, timeMs) }, sums, losses > 0);
+        this.#insert(
+          { project, level: 0, startMs: floorTo(0, timeMs) },
+          sums,
+          ofStep.some(({ losses }) => losses > 0),
+        );
       }
     });
   }

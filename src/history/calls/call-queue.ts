@@ -2,9 +2,14 @@
 import { addCount } from "#base/maps.ts";
 import { isWithinShare } from "#base/shares.ts";
 import type { CallBatch } from "#model/calls/call-counts.ts";
+import { floorTo, stepMsOf } from "./call-steps.ts";
 
 /** So many series may wait for a disk that is slow. One project gets half. */
-export const MAXIMUM_WAITING_SERIES = 20_000;
+const MAXIMUM_WAITING_SERIES = 20_000;
+/** The queue holds nothing back when it has so many. */
+const ENOUGH_SERIES = 4000;
+/** The last batch of a step arrives within this time after its end. */
+const LAST_BATCH_MS = 3000;
 /** They last for a week of one project. Later losses get no mark. */
 const MAXIMUM_MARKS = 10_000;
 const MARK_STEP_MS = 60_000;
@@ -44,8 +49,16 @@ export function createCallQueue() {
       batches.push(batch);
       return true;
     },
-    take(): SentCalls {
-      const counted = batches.splice(0);
+    /** @param nowMs the batches of the step at this time stay, so that they become one block. Default: none does */
+    take(nowMs?: number): SentCalls {
+      const stays = ({ timeMs }: CallBatch): boolean =>
+        nowMs !== undefined &&
+        waiting.series < ENOUGH_SERIES &&
+        Math.abs(nowMs - floorTo(0, timeMs)) < stepMsOf(0) + LAST_BATCH_MS;
+      const { held = [], counted = [] } = Object.groupBy(batches.splice(0), (batch) =>
+        stays(batch) ? "held" : "counted",
+      );
+      batches.push(...held);
       const all = [...counted, ...marks.values()];
       marks.clear();
       return {

@@ -142,7 +142,8 @@ export function findHalves(
 function mayBeListed(query: TraceQuery, head: Head): boolean {
   if (head.isOfApplication) return isInScope(query, head) && isListed(query, head);
   const findsCommands = query.text !== "" && query.route === "";
-  if (head.project === "") return findsCommands && !query.withoutNodes;
+  // The searcher may not be allowed to see the attributes of such spans.
+  if (head.project === "") return findsCommands && !query.withoutNodes && Object.keys(query.attributes).length === 0;
   // Other parts of an operation may make it longer, or name its VM.
   const part = head.vmId === "" && (findsCommands || head.isFailed) ? { ...head, vmId: query.vmId || "any" } : head;
   return isInScope(query, head) && isListed({ ...query, minimumDurationMs: 0 }, part);

@@ -1,10 +1,9 @@
 /** Finds spans by their attributes. No index has those, so a search looks at the bytes of each block first. Pure. */
-import { fromBinary } from "@bufbuild/protobuf";
+import type { SpanAttributeValue } from "#model/telemetry/recorded-span.ts";
 import { ANY_ATTRIBUTE, type TraceQuery } from "#model/telemetry/trace-search.ts";
 import { ownerAttributes, vmAttributes } from "#model/telemetry/vm-attributes.ts";
-import { AnyValueSchema } from "#gen/otlp/opentelemetry/proto/common/v1/common_pb.ts";
 import { fieldOf } from "#telemetry/guest/group/served-request.ts";
-import { valueOf } from "#telemetry/guest/read-spans.ts";
+import { decodeValue } from "#telemetry/guest/read-spans.ts";
 import type { StoredSpan } from "./entry.ts";
 import { readerAt, spanFields } from "./span-facts.ts";
 
@@ -41,9 +40,9 @@ export function createSpanFilter(attributes: TraceQuery["attributes"]): SpanFilt
   };
 }
 
-function* attributesOf(span: Buffer): Generator<readonly [key: string, value: ReturnType<typeof valueOf>]> {
+function* attributesOf(span: Buffer): Generator<readonly [key: string, value: SpanAttributeValue]> {
   for (const attribute = readerAt(span).message(); attribute.find(spanFields.attributes);) {
     const value = fieldOf(attribute, KEY_VALUE.value)?.value();
-    yield [fieldOf(attribute, KEY_VALUE.key)?.text() ?? "", valueOf(value && fromBinary(AnyValueSchema, value))];
+    yield [fieldOf(attribute, KEY_VALUE.key)?.text() ?? "", decodeValue(value)];
   }
 }

@@ -62,9 +62,11 @@ export interface CallHistory {
 
 const [MINUTE_MS, HOUR_MS, DAY_MS] = [60_000, 3_600_000, 86_400_000];
 
+export const SHORTEST_STEP_MS = 10_000;
+
 /** The finest comes first, and each step divides the next. The positions are stored. */
 export const callResolutions: readonly { readonly stepMs: number; readonly keptMs: number }[] = [
-  { stepMs: 10_000, keptMs: 2 * HOUR_MS },
+  { stepMs: SHORTEST_STEP_MS, keptMs: 2 * HOUR_MS },
   { stepMs: MINUTE_MS, keptMs: 8 * DAY_MS },
   { stepMs: 10 * MINUTE_MS, keptMs: 31 * DAY_MS },
   { stepMs: HOUR_MS, keptMs: 92 * DAY_MS },
@@ -72,6 +74,7 @@ export const callResolutions: readonly { readonly stepMs: number; readonly keptM
 ];
 
 export const DEFAULT_PERIOD_MS = HOUR_MS;
+const LONGEST_FINE_CHART_MS = 20 * MINUTE_MS;
 
 export const callQueryLimits = {
   defaultRows: 20,
@@ -84,7 +87,9 @@ export const callQueryLimits = {
 } as const;
 
 export function chartStepMsOf({ startMs, endMs }: Period): number {
-  return callResolutions.find(({ stepMs }) => endMs - startMs <= stepMs * callQueryLimits.points)?.stepMs ?? DAY_MS;
+  // In steps of 10 s, an hour of a quiet site would be mostly noise.
+  const usable = endMs - startMs <= LONGEST_FINE_CHART_MS ? callResolutions : callResolutions.slice(1);
+  return usable.find(({ stepMs }) => endMs - startMs <= stepMs * callQueryLimits.points)?.stepMs ?? DAY_MS;
 }
 
 /** A program whose name is unknown may be any of them. */

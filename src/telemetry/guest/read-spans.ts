@@ -1,5 +1,6 @@
 /** Reads a few fields of the spans in a request that was stamped. Pure. */
-import type { AnyValue } from "#gen/otlp/opentelemetry/proto/common/v1/common_pb.ts";
+import { fromBinary } from "@bufbuild/protobuf";
+import { type AnyValue, AnyValueSchema } from "#gen/otlp/opentelemetry/proto/common/v1/common_pb.ts";
 import type { SpanAttributeValue, SpanResource } from "#model/telemetry/recorded-span.ts";
 import { WireReader } from "../otlp/encode/wire-reader.ts";
 import { ingestLimits } from "../recorder/ingest.ts";
@@ -56,6 +57,11 @@ function headOf(at: WireReader, resource: SpanResource): SpanHead {
     }
   }
   return head;
+}
+
+/** @param bytes an encoded `AnyValue` */
+export function decodeValue(bytes: Uint8Array | undefined): SpanAttributeValue {
+  return valueOf(bytes && fromBinary(AnyValueSchema, bytes));
 }
 
 export function valueOf(anyValue: AnyValue | undefined): SpanAttributeValue {

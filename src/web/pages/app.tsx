@@ -6,6 +6,7 @@ import { networkKind } from "#kinds/declared/network/network.ts";
 import { objectPath } from "#view/paths.ts";
 import { AppliesPage, ApplyPage } from "./apply/apply-pages.tsx";
 import { BackupPage, BackupsPage } from "./backup/backups.tsx";
+import { CallsPage } from "./call/calls-page.tsx";
 import { type Address, useAddress } from "./data/address.ts";
 import { CallerContext, UNKNOWN_CALLER, useLoadedCaller } from "./data/caller.ts";
 import { Calls, createNodeCalls } from "./data/node-calls.ts";
@@ -15,6 +16,7 @@ import { Navigation, titleOfPath } from "./frame/navigation.tsx";
 import { NodeStanding } from "./frame/node-standing.tsx";
 import { ReleasePage } from "./group/release-page.tsx";
 import { ImagesPage, TemplatePage, TemplatesPage } from "./image/image-pages.tsx";
+import { LogsPage } from "./log/logs-page.tsx";
 import { NetworkDetails } from "./network/network-details.tsx";
 import { ClusterPage } from "./node/cluster-page.tsx";
 import { DoctorPage } from "./node/doctor-page.tsx";
@@ -49,7 +51,9 @@ const pages = new Map<string, FunctionComponent<{ readonly search: string }>>([
   ["trash", TrashPage],
   ["stacks", StacksPage],
   ["applies", AppliesPage],
+  ["calls", CallsPage],
   ["traces", TracesPage],
+  ["logs", LogsPage],
   ["nodes", NodesPage],
   ["cluster", ClusterPage],
   ["doctor", DoctorPage],

@@ -7,6 +7,7 @@ import type { CommandContext } from "#cli/context.ts";
 import { Printer } from "#cli/output/printer.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { UsageService } from "#gen/api/blixard/v1/usage_pb.ts";
+import { Span_SpanKind } from "#gen/otlp/opentelemetry/proto/trace/v1/trace_pb.ts";
 import type { CountedCalls } from "#model/calls/call-counts.ts";
 import { EDGE_SERVICE_NAME } from "#telemetry/span-keeper.ts";
 import { aCount, aParty } from "#test/support/call-counts.ts";
@@ -133,7 +134,7 @@ scenario("a row leads to its traces, which name services, statements and locks",
       name,
       spanId: idOf(number),
       parentSpanId: idOf(2),
-      isClient: true,
+      kind: Span_SpanKind.CLIENT,
       startTimeMs: startTimeMs + offsetMs,
       durationMs,
     },
@@ -151,7 +152,8 @@ scenario("a row leads to its traces, which name services, statements and locks",
     call(3, "GET", 1, 1, { "blixard.call.callee": "vm/cache", "blixard.call.parent": "guessed" }),
     call(4, "SELECT customers", 10, 5130, { "db.query.text": STATEMENT }),
     {
-      ...call(5, "db.wait", 20, 5000, {}),
+      ...call(5, "db.activity", 20, 5000, {}),
+      kind: Span_SpanKind.INTERNAL,
       parentSpanId: idOf(4),
       attributes: { "blixard.db.wait.type": "lock", ...lock },
     },

@@ -13,7 +13,7 @@ import { invalid } from "#model/names.ts";
 import { durationToMessage, timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { createEnumCodec } from "#wire/enum-codec.ts";
 import type { ServerPorts } from "../../ports.ts";
-import { createProjectAges } from "../trace/earlier-projects.ts";
+import { createProjectAges } from "../earlier-projects.ts";
 import { createEndNames, findSubjects, type NamedSubjects } from "./call-names.ts";
 import { type CallSide, describePoints, describeRows } from "./describe-calls.ts";
 import { gatherCalls } from "./gather-calls.ts";

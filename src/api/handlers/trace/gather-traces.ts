@@ -25,7 +25,7 @@ import { hasFailed } from "#view/fold-spans.ts";
 import { projectsToMessage, traceSummaryMapping } from "#wire/span-message.ts";
 import type { ServerPorts } from "../../ports.ts";
 import { askNodes, machineServiceOf } from "../ask-nodes.ts";
-import { createProjectAges } from "./earlier-projects.ts";
+import { createProjectAges } from "../earlier-projects.ts";
 import { halfMapping, queryToMessage } from "./node-traces.ts";
 
 export interface GatheredTrace {

@@ -19,6 +19,10 @@ export function parameterOf(name: string): string {
   return new URLSearchParams(location.search).get(name) ?? "";
 }
 
+export function parametersOf(name: string): readonly string[] {
+  return new URLSearchParams(location.search).getAll(name);
+}
+
 export function projectOfAddress(): string {
   return parameterOf("project");
 }

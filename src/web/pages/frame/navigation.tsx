@@ -34,6 +34,7 @@ const links: readonly Entry[] = [
   ["", "/problems", "Problems"],
   ["", "/stacks", "Stacks"],
   ["", "/applies", "Applies"],
+  ["", "/calls", "Calls"],
   ["", "/traces", "Traces"],
   ["Compute", "/vms", "VMs"],
   ["Compute", "/images", "Images"],
@@ -51,6 +52,7 @@ const groups: readonly Group[] = ["", "Compute", "Storage", "Networking", "Clust
 const unlinkedTitles = new Map([
   ["/create", "Create a VM"],
   ["/find", "Find"],
+  ["/logs", "Logs"],
 ]);
 
 export function titleOfPath(path: string): string {

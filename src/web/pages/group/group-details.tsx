@@ -142,7 +142,7 @@ function Traffic({ group, service }: GroupProps & { readonly service: string }) 
         {(value) =>
           charts && (
             <>
-              <TrafficCharts traffic={value} charts={charts} />
+              <TrafficCharts traffic={value} charts={charts} of={`group/${group.metadata.name}`} />
               <MarkList of={charts} />
             </>
           )

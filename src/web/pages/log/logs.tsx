@@ -1,21 +1,22 @@
-/** The last lines of a group, a job, a service or a VM. New lines are added as they are written. */
-import { timestampFromMs } from "@bufbuild/protobuf/wkt";
+/** The last lines of groups, jobs, services or VMs, now or at a time in the past. New lines are added as they are written. */
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { LogEntry } from "#gen/api/blixard/v1/log_pb.ts";
-import { parseDuration } from "#base/quantity.ts";
 import { logOrigins, logQueryLimits } from "#model/log/log-query.ts";
 import { FOLLOW_INTERVAL_MS, type LogLines, readNews, type ReadPage } from "#view/log/log-pages.ts";
-import { attributesText, describeLacks, entryText, entryTimeMs } from "#view/log/log-texts.ts";
+import { attributesText, describeLacks, entryText, entryTimeMs, inTimeOrder } from "#view/log/log-texts.ts";
 import { tracePath } from "#view/paths.ts";
 import { timestampText } from "#view/time.ts";
+import { optionalTimeToMessage } from "#wire/common-codec.ts";
 import { commandInProject, parameterOf, setParameters } from "../data/address.ts";
 import { usePolled, useSettled } from "../data/live-data.ts";
+import { toFailure } from "../data/node-calls.ts";
 import { Link } from "../parts/link.tsx";
 import { CommandLine, LoadFailure, Section, Select, Warnings } from "../parts/parts.tsx";
+import { periodInAddress, PeriodPicker, timesOf } from "../parts/period-picker.tsx";
 
 interface LogsProps {
-  /** For example `group/web`. */
-  readonly source: string;
+  /** For example `group/web`. The lines of several are shown together. */
+  readonly source: string | readonly string[];
   /** The page is about this version of a group, or this run of a job. */
   readonly version?: number;
 }
@@ -23,6 +24,8 @@ interface LogsProps {
 type Choice = ReturnType<typeof readChoice>;
 
 const LINES = 500;
+/** A node that did not answer may return. */
+const PAST_INTERVAL_MS = 30_000;
 const severities = [
   ["", "Any severity"],
   ["warn", "Warnings and errors"],
@@ -46,7 +49,7 @@ function readChoice(text: string, version: number | undefined) {
     search: isTrace ? "" : text,
     trace: isTrace ? text : "",
     severity: severities.find(([word]) => word === parameterOf("log-severity"))?.[0] ?? "",
-    since: times.find(([word]) => word === parameterOf("log-since"))?.[0] ?? "",
+    ...periodInAddress("log-"),
     version: version?.toString() ?? /^\d{1,9}$/.exec(parameterOf("log-version"))?.[0] ?? "",
     kernel: parameterOf("log-kernel") !== "",
   };
@@ -55,9 +58,11 @@ function readChoice(text: string, version: number | undefined) {
 export function Logs({ source, version }: LogsProps) {
   const text = parameterOf("log-search");
   const choice = readChoice(useSettled(text.trim()), version);
-  const lines = useLines(source, choice);
+  const sources = [source].flat();
+  const [first = "", second] = sources;
+  const lines = useLines(sources, choice);
   const change = (name: keyof Choice) => (value: string) => setParameters({ [`log-${name}`]: value });
-  const versionTitle = source.startsWith("job/") ? "Run" : "Version";
+  const versionTitle = first.startsWith("job/") ? "Run" : "Version";
   const options = Object.entries(choice).flatMap(([name, value]) => {
     const option = `--${name === "version" ? versionTitle.toLowerCase() : name}`;
     return value === true ? option : value === false || value === "" ? [] : `${option}=${value}`;
@@ -74,8 +79,8 @@ export function Logs({ source, version }: LogsProps) {
           onInput={({ currentTarget }) => change("search")(currentTarget.value)}
         />
         <Select label="Severity" choices={severities} chosen={choice.severity} onChoose={change("severity")} />
-        <Select label="Time of lines" choices={times} chosen={choice.since} onChoose={change("since")} />
-        {version === undefined && !source.startsWith("vm/") && (
+        <PeriodPicker label="Time of lines" choices={times} prefix="log-" />
+        {version === undefined && second === undefined && !first.startsWith("vm/") && (
           <input
             type="text"
             inputMode="numeric"
@@ -101,36 +106,49 @@ export function Logs({ source, version }: LogsProps) {
       {lines.value?.entries.length === LINES && (
         <>
           <p class="muted">These are the last {LINES} lines. To get all of them:</p>
-          <CommandLine>{commandInProject("logs", source, ...options)}</CommandLine>
+          {sources.map((name) => (
+            <CommandLine key={name}>{commandInProject("logs", name, ...options)}</CommandLine>
+          ))}
         </>
       )}
     </Section>
   );
 }
 
-function useLines(name: string, choice: Choice) {
-  const key = JSON.stringify([name, choice]);
-  const known = useRef<{ readonly key: string; readonly lines: LogLines }>(null);
+function useLines(names: readonly string[], choice: Choice) {
+  const key = JSON.stringify([names, choice]);
+  const known = useRef<{ readonly key: string; readonly all: readonly (LogLines | undefined)[] }>(null);
   return usePolled(
     async ({ logs }, call) => {
       const { search, trace: traceId, severity } = choice;
-      const ageMs = parseDuration(choice.since);
+      const { startMs, endMs } = timesOf(choice);
       const filter = {
         ...{ search, traceId, severity, version: Number(choice.version) },
-        since: ageMs === undefined ? undefined : timestampFromMs(Date.now() - ageMs),
+        since: optionalTimeToMessage(startMs),
+        until: optionalTimeToMessage(endMs),
         origins: choice.kernel ? [...logOrigins] : [],
       };
-      let lacks: readonly string[] = [];
-      const readPage: ReadPage = async (wanted) => {
-        const page = await logs.readLogs({ ...wanted, name, filter }, call);
-        lacks = describeLacks(page);
-        return page;
-      };
-      const lines = await readNews(readPage, known.current?.key === key ? known.current.lines : undefined, LINES);
-      known.current = { key, lines };
-      return { entries: lines.entries, lacks };
+      const lacks = new Set<string>();
+      async function read(name: string, index: number): Promise<LogLines | undefined> {
+        const readPage: ReadPage = async (wanted) => {
+          const page = await logs.readLogs({ ...wanted, name, filter }, call);
+          for (const lack of describeLacks(page)) lacks.add(lack);
+          return page;
+        };
+        try {
+          return await readNews(readPage, known.current?.key === key ? known.current.all[index] : undefined, LINES);
+        } catch (error) {
+          // A trace may outlive the log of one of its VMs.
+          if (names.length === 1 || !toFailure(error).code.endsWith("_NOT_FOUND")) throw error;
+          lacks.add(`The nodes have no log of ${name}.`);
+          return undefined;
+        }
+      }
+      const all = await Promise.all(names.map(read));
+      known.current = { key, all };
+      return { entries: inTimeOrder(all.flatMap((lines) => lines?.entries ?? [])).slice(-LINES), lacks: [...lacks] };
     },
-    { key, intervalMs: FOLLOW_INTERVAL_MS },
+    { key, intervalMs: choice.until === "" ? FOLLOW_INTERVAL_MS : PAST_INTERVAL_MS },
   );
 }
 
@@ -161,9 +179,7 @@ function Line({ entry }: { readonly entry: LogEntry }) {
   const time = timestampText(entry.time);
   return (
     <p data-severity={entry.severity}>
-      <time dateTime={time} title={time}>
-        {TIME_FORMAT.format(entryTimeMs(entry))}
-      </time>
+      <time dateTime={time}>{TIME_FORMAT.format(entryTimeMs(entry))}</time>
       <b>{entry.vmName}</b>
       <span>
         {entryText(entry)} {entry.traceId !== "" && <Link href={tracePath(entry.traceId)}>trace</Link>}{" "}

@@ -7,18 +7,19 @@ import { approximateSize } from "#base/quantity.ts";
 import { serviceKind } from "#kinds/declared/network/service.ts";
 import { OUTSIDE } from "#model/network/network-texts.ts";
 import { countText } from "#view/counts.ts";
+import { MAXIMUM_ENDS } from "#view/map-layout.ts";
 import {
   canExplain,
   type EndState,
   flowPortText,
   type MapEnd,
   type MapSubjects,
-  MAXIMUM_ENDS,
   type NetworkMap,
   planNetworkMap,
   stateOfEnd,
 } from "#view/network-map.ts";
 import { networkProblemTexts } from "#view/object-texts.ts";
+import { objectPath, vmPath } from "#view/paths.ts";
 import { parameterOf, setParameters } from "../data/address.ts";
 import { useMay } from "../data/caller.ts";
 import { usePolled } from "../data/live-data.ts";
@@ -32,6 +33,12 @@ import { MapPicture } from "./network-map.tsx";
 const INTERVAL_MS = 10_000;
 /** An explanation opens a connection, so it is not repeated often. */
 const EXPLAIN_INTERVAL_MS = 60_000;
+const kindNames = { vm: "VM", service: "service", outside: "clients", address: "address", deleted: "deleted" };
+
+function lookOf({ kind, name }: MapEnd, state: EndState | undefined) {
+  const path = kind === "vm" ? vmPath(name) : kind === "service" ? objectPath(serviceKind, name) : "";
+  return { text: `${kindNames[kind]}${state ? `, ${state.text}` : ""}`, like: state?.like, path };
+}
 
 export function NetworkDetails({ name }: { readonly name: string }) {
   const inspected = usePolled((calls, call) => readNetwork(calls, name, call), { intervalMs: INTERVAL_MS });
@@ -111,7 +118,7 @@ function Details({ report: { flows, nodes, truncated }, subjects, map, stateOf }
         {map.ends.length === 0 ? (
           <p class="muted">No VM is in this network yet.</p>
         ) : (
-          <MapPicture map={map} stateOf={stateOf} />
+          <MapPicture label="Map of the network" map={map} describe={(end) => lookOf(end, stateOf(end))} />
         )}
         {map.hiddenCount === 0 ? null : (
           <p class="muted">{countText(map.hiddenCount, "more name")} did not fit on the map.</p>

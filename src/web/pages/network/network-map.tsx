@@ -1,21 +1,35 @@
-/** Draws who talks to whom in a network. The table of flows says the same in words. */
+/** Draws who talks to whom. A table on the same page says the same in words. */
 import type { ComponentChildren } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import { serviceKind } from "#kinds/declared/network/service.ts";
+import type { LaidOutMap, MapPlace } from "#view/map-layout.ts";
 import { BOX, leftOf, type MapLine, MARGIN, middleOf, planLines, STEP } from "#view/map-lines.ts";
-import type { EndState, MapEnd, NetworkMap } from "#view/network-map.ts";
-import { objectPath, vmPath } from "#view/paths.ts";
 import { Link } from "../parts/link.tsx";
 
 const LONGEST_NAME = 15;
-const kindNames = { vm: "VM", service: "service", outside: "clients", address: "address", deleted: "deleted" };
 
-interface MapProps {
-  readonly map: NetworkMap;
-  readonly stateOf: (end: MapEnd) => EndState | undefined;
+interface NamedPlace extends MapPlace {
+  readonly id: string;
+  readonly name: string;
+  /** It decides the shape of the box. */
+  readonly kind: string;
 }
 
-export function MapPicture({ map, stateOf }: MapProps) {
+interface EndLook {
+  /** It stands below the name. */
+  readonly text: string;
+  /** The box has the colour of this state of a VM. */
+  readonly like: string | undefined;
+  /** Empty: the box is no link. */
+  readonly path: string;
+}
+
+interface MapProps<End extends NamedPlace> {
+  readonly label: string;
+  readonly map: LaidOutMap<End>;
+  readonly describe: (end: End) => EndLook;
+}
+
+export function MapPicture<End extends NamedPlace>({ label, map, describe }: MapProps<End>) {
   const [pointedAt, setPointedAt] = useState<string>();
   const width = 2 * MARGIN + (map.columnCount - 1) * STEP.x + BOX.width;
   const height = 2 * MARGIN + (map.rowCount - 1) * STEP.y + BOX.height;
@@ -31,7 +45,7 @@ export function MapPicture({ map, stateOf }: MapProps) {
       );
     });
   return (
-    <div class="map scrolls" role="group" aria-label="Map of the network" tabIndex={0}>
+    <div class="map scrolls" role="group" aria-label={label} tabIndex={0}>
       {/* It shrinks a little before it scrolls. */}
       <svg viewBox={`0 0 ${width} ${height}`} style={{ maxWidth: `${width}px`, minWidth: `${width * 0.7}px` }}>
         {layerOf(drawLine)}
@@ -41,7 +55,7 @@ export function MapPicture({ map, stateOf }: MapProps) {
           <Box
             key={end.id}
             end={end}
-            state={stateOf(end)}
+            look={describe(end)}
             onPoint={(isOn) => setPointedAt(isOn ? end.id : undefined)}
           />
         ))}
@@ -60,7 +74,7 @@ function drawLabel({ label }: MapLine) {
   );
 }
 
-function drawLine({ curves, bytes, isBackwards }: MapLine) {
+function drawLine({ curves, width, isBackwards }: MapLine) {
   const first = curves[0];
   const last = curves.at(-1);
   if (first === undefined || last === undefined) return null;
@@ -71,19 +85,19 @@ function drawLine({ curves, bytes, isBackwards }: MapLine) {
   const arrow = isBackwards ? `M${first.x1} ${first.y1}l8 -4v8z` : `M${last.x2} ${last.y2}l-8 -4v8z`;
   return (
     <>
-      <path d={path.join("")} stroke-width={1.25 + Math.max(0, Math.log10(bytes + 1) - 4) / 2} />
+      <path d={path.join("")} stroke-width={width} />
       <path class="arrow" d={arrow} />
     </>
   );
 }
 
 interface BoxProps {
-  readonly end: MapEnd;
-  readonly state: EndState | undefined;
+  readonly end: NamedPlace;
+  readonly look: EndLook;
   readonly onPoint: (isOn: boolean) => void;
 }
 
-function Box({ end, state, onPoint }: BoxProps) {
+function Box({ end, look, onPoint }: BoxProps) {
   const { name, kind } = end;
   const on = () => onPoint(true);
   const off = () => onPoint(false);
@@ -91,25 +105,24 @@ function Box({ end, state, onPoint }: BoxProps) {
     <g
       class="end"
       data-kind={kind}
-      data-state={state?.like}
+      data-state={look.like}
       transform={`translate(${leftOf(end)} ${middleOf(end) - BOX.height / 2})`}
       onPointerEnter={on}
       onPointerLeave={off}
     >
       {name.length > LONGEST_NAME ? <title>{name}</title> : null}
       <rect {...BOX} rx={kind === "service" ? BOX.height / 2 : 8} />
-      <text x={BOX.width / 2} y={18}>
+      <text x={BOX.width / 2} y={look.text === "" ? 25 : 18}>
         {name.length > LONGEST_NAME ? `${name.slice(0, 7)}…${name.slice(-7)}` : name}{" "}
       </text>
       <text class="kind" x={BOX.width / 2} y={33}>
-        {kindNames[kind]}
-        {state && `, ${state.text}`}
+        {look.text}
       </text>
     </g>
   );
-  if (kind !== "vm" && kind !== "service") return picture;
+  if (look.path === "") return picture;
   return (
-    <Link href={kind === "vm" ? vmPath(name) : objectPath(serviceKind, name)} onFocus={on} onBlur={off}>
+    <Link href={look.path} onFocus={on} onBlur={off}>
       {picture}
     </Link>
   );

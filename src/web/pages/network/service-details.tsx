@@ -4,7 +4,7 @@ import type { ServiceSummary } from "#gen/api/blixard/v1/explain_pb.ts";
 import type { Service, ServiceMember } from "#gen/api/blixard/v1/service_pb.ts";
 import type { GetServiceTrafficResponse, MemberTraffic } from "#gen/api/blixard/v1/usage_pb.ts";
 import { countText } from "#view/counts.ts";
-import { objectPath, tracesPath, vmPath } from "#view/paths.ts";
+import { objectPath, requestsPath, tracesPath, vmPath } from "#view/paths.ts";
 import { isRoutine } from "#view/service-summary.ts";
 import { checkText, memberFigures, planTrafficCharts, RECENT_TEXT, trafficProperties } from "#view/service-traffic.ts";
 import type { Charts } from "#view/usage-charts.ts";
@@ -41,7 +41,9 @@ export function ServiceDetails({ service }: { readonly service: Service }) {
       <Section title="Timeline" aside={choices}>
         <div class={hasCharts ? "columns with-charts" : "columns without-charts"}>
           <div>
-            <Loaded of={loading}>{(traffic) => charts && <TrafficCharts traffic={traffic} charts={charts} />}</Loaded>
+            <Loaded of={loading}>
+              {(traffic) => charts && <TrafficCharts traffic={traffic} charts={charts} of={tracedAs(known)} />}
+            </Loaded>
           </div>
           <div>
             <Loaded of={explained}>
@@ -63,6 +65,12 @@ export function ServiceDetails({ service }: { readonly service: Service }) {
       <Members service={service} traffic={loading.value?.members ?? []} />
     </>
   );
+}
+
+/** Traces know routes and groups, but no services. */
+function tracedAs(summary: ServiceSummary | undefined): string {
+  const { routes = [], groups = [] } = summary ?? {};
+  return routes.length === 1 ? `route/${routes[0]}` : groups.length === 1 ? `group/${groups[0]}` : "";
 }
 
 function Summary({ of: summary }: { readonly of: ServiceSummary }) {
@@ -114,9 +122,11 @@ function Parts({ title, kind, names }: PartsProps) {
 interface TrafficChartsProps {
   readonly traffic: GetServiceTrafficResponse;
   readonly charts: Charts;
+  /** A chart leads to the traces of this group or route. Empty: to those of the project. */
+  readonly of: string;
 }
 
-export function TrafficCharts({ traffic, charts }: TrafficChartsProps) {
+export function TrafficCharts({ traffic, charts, of }: TrafficChartsProps) {
   const properties = trafficProperties(traffic);
   const note = "The nodes count what comes through routes and published TCP ports, but not what other VMs send.";
   return (
@@ -125,7 +135,7 @@ export function TrafficCharts({ traffic, charts }: TrafficChartsProps) {
       {charts.charts.length === 0 ? (
         <p class="muted">There was no traffic in this time. {note}</p>
       ) : (
-        <ChartGrid all={charts} note={note} />
+        <ChartGrid all={charts} note={note} pathOf={(period) => requestsPath(period, { of })} />
       )}
     </>
   );

@@ -8,6 +8,7 @@ import { tracePath } from "#view/paths.ts";
 import type { Property } from "#view/property.ts";
 import { timeAgo, timeFor } from "#view/relative-time.ts";
 import { timestampMs, timestampText } from "#view/time.ts";
+import { localTimeText, zoneText } from "#view/typed-time.ts";
 import type { Loading } from "../data/live-data.ts";
 import { Link } from "./link.tsx";
 
@@ -36,14 +37,14 @@ interface TimeProps {
   readonly isDuration?: boolean;
 }
 
-/** `3 h ago`, or `for 3 h`. The tooltip has the exact time. */
+/** `3 h ago`, or `for 3 h`. The tooltip has the exact time, in the viewer's zone. */
 export function Time({ at, isDuration = false }: TimeProps) {
   // The clock may be a few seconds old, and nothing here is in the future by that little.
   const nowMs = Math.max(useContext(Now), Date.now() - CLOCK_INTERVAL_MS);
   const timeMs = timestampMs(at);
   if (timeMs === undefined) return null;
   return (
-    <time dateTime={timestampText(at)} title={timestampText(at)}>
+    <time dateTime={timestampText(at)} title={timestampText(at) && `${localTimeText(timeMs)} (${zoneText(timeMs)})`}>
       {(isDuration ? timeFor : timeAgo)(timeMs, nowMs)}
     </time>
   );

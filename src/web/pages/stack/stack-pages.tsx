@@ -15,10 +15,12 @@ import {
   workloadText,
 } from "#view/stack-texts.ts";
 import { secondText } from "#view/time.ts";
+import { CallFilters, CallSections } from "../call/calls.tsx";
 import { commandInProject } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
+import { Addresses } from "../network/service-summary.tsx";
 import { Link } from "../parts/link.tsx";
-import { Empty, Loaded, PageHeader, Properties, Section, StateMark } from "../parts/parts.tsx";
+import { Empty, Loaded, PageHeader, Properties, Section, Sentence, StateMark } from "../parts/parts.tsx";
 import { type Column, ListTable, Table } from "../parts/table.tsx";
 
 const INTERVAL_MS = 2_000;
@@ -27,10 +29,22 @@ function urlsOf({ status }: StackService): readonly string[] {
   return status?.urls ?? [];
 }
 
+function reachedAt(urls: readonly string[], ports = "") {
+  return [urls.length > 0 && <Addresses key="urls" urls={urls} />, ports !== "" && <p key="ports">{ports}</p>];
+}
+
 const stackColumns: readonly Column<Stack>[] = [
   { title: "Name", kind: "name", cell: ({ id, name }) => <Link href={stackPath(id)}>{name}</Link> },
-  { title: "Services", cell: (stack) => <StateMark state={stackStateText(stack)} kind={toneOfStack(stack)} /> },
-  { title: "URLs", kind: "prose", shownFrom: "medium", cell: ({ services }) => services.flatMap(urlsOf).join(" ") },
+  {
+    title: "Services",
+    kind: "prose",
+    cell: (stack) => (
+      <span class="wraps">
+        <StateMark state={stackStateText(stack)} kind={toneOfStack(stack)} />
+      </span>
+    ),
+  },
+  { title: "URLs", kind: "prose", cell: ({ services }) => reachedAt(services.flatMap(urlsOf)) },
   { title: "Applied from", kind: "prose", shownFrom: "wide", cell: originText },
 ];
 
@@ -49,6 +63,7 @@ export function StacksPage() {
         list={list}
         columns={stackColumns}
         keyOf={({ id }) => id}
+        stacks
         command={commandInProject("compose", "ls")}
       >
         No file has been applied in this project.
@@ -69,8 +84,8 @@ const serviceColumns: readonly Column<StackService>[] = [
     title: "Serving",
     cell: ({ status }) => (status?.wantedCount ? `${status.servingCount} of ${status.wantedCount}` : ""),
   },
-  { title: "Reached at", kind: "prose", cell: (service) => [...urlsOf(service), portsText(service)].join(" ").trim() },
-  { title: "Why", kind: "prose", shownFrom: "wide", cell: ({ status }) => status?.message ?? "" },
+  { title: "Reached at", kind: "prose", cell: (service) => reachedAt(urlsOf(service), portsText(service)) },
+  { title: "Why", kind: "prose", cell: ({ status }) => status?.message && <Sentence text={status.message} /> },
 ];
 
 /** @param id or the name of the stack */
@@ -113,6 +128,13 @@ function StackDetails({ stack }: { readonly stack: Stack }) {
             stacks
           />
         </Section>
+      )}
+      {services.length > 0 && (
+        <>
+          <h2>Calls</h2>
+          <CallFilters name={`stack/${stack.name}`} />
+          <CallSections name={`stack/${stack.name}`} />
+        </>
       )}
     </>
   );

@@ -1,21 +1,26 @@
-/** Lists the traces of a project, a group, a route or a VM, by time, duration and result. */
-import { durationFromMs, timestampFromMs } from "@bufbuild/protobuf/wkt";
+/** Lists the traces of a project, a group, a route or a VM, by time, duration, result, path and attributes. */
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { type SearchTracesResponse, TraceOrder, type TraceSummary } from "#gen/api/blixard/v1/telemetry_pb.ts";
-import { parseDuration } from "#base/quantity.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
 import { routeKind } from "#kinds/declared/network/route.ts";
+import { splitPair } from "#model/names.ts";
 import { tracePath, vmPath } from "#view/paths.ts";
 import { durationText, shortName } from "#view/trace-texts.ts";
-import { parameterOf, setParameters } from "../data/address.ts";
+import { localTimeText } from "#view/typed-time.ts";
+import { optionalTimeToMessage } from "#wire/common-codec.ts";
+import { parameterOf, parametersOf, setParameters } from "../data/address.ts";
 import { usePolled, useSettled } from "../data/live-data.ts";
 import { Link } from "../parts/link.tsx";
 import { Empty, Loaded, PageHeader, Select, StateMark } from "../parts/parts.tsx";
+import { periodInAddress, PeriodPicker, timesOf } from "../parts/period-picker.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { Began } from "./trace-page.tsx";
 
 const LIMIT = 100;
 const INTERVAL_MS = 10_000;
 const SUBJECTS_INTERVAL_MS = 60_000;
+/** A search for this finds an attribute, such as `order.id=A-4711`. */
+const PAIR = /^[\w.-]+=/;
 const NANOS_PER_SECOND = 1_000_000_000n;
 
 const sources = [
@@ -42,7 +47,6 @@ const orders = [
 /** Each has a parameter of the address, a label and its choices. */
 const selects = [
   ["from", "Source", sources],
-  ["since", "Time", times],
   ["longer", "Duration", durations],
   ["order", "Order", orders],
 ] as const;
@@ -52,21 +56,26 @@ const switches = [
 ] as const;
 
 function readChoice() {
-  const [from = "", since = "", longer = "", order = ""] = selects.map(([name, , choices]) =>
+  const [from = "", longer = "", order = ""] = selects.map(([name, , choices]) =>
     choices.some(([value]) => value === parameterOf(name)) ? parameterOf(name) : "",
   );
   const [failed, checks] = [parameterOf("failed") !== "", parameterOf("checks") !== ""];
   const before = /^\d{1,19}$/.exec(parameterOf("before"))?.[0] ?? "";
-  return { from, since, longer, order, failed, checks, before, of: parameterOf("of") };
+  const attributes = parametersOf("attribute");
+  return { from, ...periodInAddress(), longer, order, failed, checks, before, attributes, of: parameterOf("of") };
 }
 
 type Choice = ReturnType<typeof readChoice>;
 
-function toRequest({ from, since, longer, order, failed, checks, before, of }: Choice) {
+function toRequest({ from, longer, order, failed, checks, before, attributes, of, ...period }: Choice, text: string) {
   const [kind, name = ""] = of.split("/");
-  const ageMs = parseDuration(since);
+  const { startMs, endMs } = timesOf(period);
+  const pairs = [...attributes, ...(PAIR.test(text) ? [text] : [])].map(splitPair);
   const endNano = BigInt(before);
   return {
+    text: PAIR.test(text) ? "" : text,
+    attributes: Object.fromEntries(pairs.filter((pair) => pair !== undefined)),
+    vm: kind === "vm" ? name : "",
     group: kind === "group" ? name : "",
     route: kind === "route" ? name : "",
     onlyFailed: failed,
@@ -75,9 +84,11 @@ function toRequest({ from, since, longer, order, failed, checks, before, of }: C
     withoutNodes: from === "programs",
     minimumDuration: durationFromMs(Number(longer)),
     order: order === "" ? TraceOrder.NEWEST : TraceOrder.SLOWEST,
-    startTime: ageMs === undefined ? undefined : timestampFromMs(Date.now() - ageMs),
+    startTime: optionalTimeToMessage(startMs),
     endTime:
-      before === "" ? undefined : { seconds: endNano / NANOS_PER_SECOND, nanos: Number(endNano % NANOS_PER_SECOND) },
+      before === ""
+        ? optionalTimeToMessage(endMs)
+        : { seconds: endNano / NANOS_PER_SECOND, nanos: Number(endNano % NANOS_PER_SECOND) },
     limit: LIMIT,
   };
 }
@@ -105,10 +116,13 @@ export function TraceSearch({ vm = "" }: { readonly vm?: string }) {
   const typed = parameterOf("q");
   const text = useSettled(typed.trim());
   const choice = readChoice();
-  const found = usePolled(({ telemetry }, call) => telemetry.searchTraces({ ...toRequest(choice), text, vm }, call), {
-    key: JSON.stringify([choice, text, vm]),
-    intervalMs: INTERVAL_MS,
-  });
+  const found = usePolled(
+    ({ telemetry }, call) => telemetry.searchTraces({ ...toRequest(choice, text), ...(vm && { vm }) }, call),
+    {
+      key: JSON.stringify([choice, text, vm]),
+      intervalMs: INTERVAL_MS,
+    },
+  );
   return (
     <>
       <form class="filters" role="search" onSubmit={(event) => event.preventDefault()}>
@@ -116,11 +130,12 @@ export function TraceSearch({ vm = "" }: { readonly vm?: string }) {
           type="search"
           aria-label="Search traces"
           maxLength={200}
-          placeholder="Step, service, VM or ID"
+          placeholder="Path, step, ID or attribute=value"
           value={typed}
           onInput={({ currentTarget }) => change("q", currentTarget.value)}
         />
         {vm === "" && <SubjectSelect chosen={choice.of} />}
+        <PeriodPicker label="Time" choices={times} resets={{ before: "" }} />
         {selects.map(([name, label, choices]) => (
           <Select
             key={name}
@@ -137,6 +152,17 @@ export function TraceSearch({ vm = "" }: { readonly vm?: string }) {
           </label>
         ))}
       </form>
+      {choice.attributes.length > 0 && (
+        <div class="notice wanted-attributes">
+          <p>Only traces with such a step are listed. Only slow, failed and sampled requests keep a trace.</p>
+          {choice.attributes.map((pair) => (
+            <code key={pair}>{pair}</code>
+          ))}
+          <button type="button" class="quiet" onClick={() => change("attribute", "")}>
+            Show the others too
+          </button>
+        </div>
+      )}
       <Loaded of={found}>{(value) => <FoundTraces found={value} choice={choice} hidesVm={vm !== ""} />}</Loaded>
     </>
   );
@@ -165,14 +191,15 @@ interface FoundProps {
   readonly hidesVm: boolean;
 }
 
-function FoundTraces({ found: { traces, silentNodes }, choice, hidesVm }: FoundProps) {
-  const shown = columns.filter((column) => !hidesVm || column !== vmColumn);
+function FoundTraces({ found: { traces, silentNodes, partial }, choice, hidesVm }: FoundProps) {
+  const shown = columnsOf(choice.until !== "").filter((column) => !hidesVm || column !== vmColumn);
   const last = traces.at(LIMIT - 1);
   return (
     <>
       {silentNodes.length > 0 && (
         <p class="muted">Traces may be missing, because these nodes do not respond: {silentNodes.join(", ")}.</p>
       )}
+      {partial && <p class="muted">Traces may be missing, because the search took too long. Choose a shorter time.</p>}
       {traces.length === 0 ? (
         <Empty>No trace matches.</Empty>
       ) : (
@@ -201,11 +228,25 @@ const vmColumn: Column<TraceSummary> = {
   cell: ({ vmName }) => vmName !== "" && <Link href={vmPath(vmName)}>{vmName}</Link>,
 };
 
-const columns: readonly Column<TraceSummary>[] = [
+/** In a period of the past, all traces would have the same age. */
+function beganOf(trace: TraceSummary, isOfPeriod: boolean) {
+  return isOfPeriod ? (
+    <span class="word">{localTimeText(Number(trace.startTimeUnixNano) / 1e6)}</span>
+  ) : (
+    <Began at={trace} />
+  );
+}
+
+const columnsOf = (isOfPeriod: boolean): readonly Column<TraceSummary>[] => [
   {
     title: "Trace",
     kind: "name",
-    cell: ({ traceId, name }) => <Link href={tracePath(traceId)}>{shortName(name) || traceId}</Link>,
+    cell: (trace) => (
+      <>
+        <Link href={tracePath(trace.traceId)}>{shortName(trace.name) || trace.traceId}</Link>
+        <p class="small muted began-below">{beganOf(trace, isOfPeriod)}</p>
+      </>
+    ),
   },
   {
     title: "Result",
@@ -216,5 +257,5 @@ const columns: readonly Column<TraceSummary>[] = [
   { title: "Service", shownFrom: "wide", cell: ({ service, stackService }) => stackService ?? service },
   { title: "Steps", kind: "number", shownFrom: "wide", cell: ({ spans }) => spans },
   { title: "Duration", kind: "number", cell: durationText },
-  { title: "Began", shownFrom: "medium", cell: (trace) => <Began at={trace} /> },
+  { title: "Began", shownFrom: "medium", cell: (trace) => beganOf(trace, isOfPeriod) },
 ];

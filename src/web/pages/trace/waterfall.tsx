@@ -1,6 +1,7 @@
 /** A trace as a waterfall: which step took how long, and which one failed. */
 import { useMemo, useState } from "preact/hooks";
 import type { GetTraceResponse } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { doubtMark, doubtNotes } from "#view/call-spans.ts";
 import { countText } from "#view/counts.ts";
 import { firstRows, foldSpans } from "#view/fold-spans.ts";
 import { tracePath } from "#view/paths.ts";
@@ -34,17 +35,18 @@ export function Trace({ traceId, revision }: { readonly traceId: string; readonl
 export function Waterfall({ trace }: { readonly trace: GetTraceResponse }) {
   const openId = parameterOf("step");
   const showsAll = parameterOf("all") !== "";
-  const { rows, axis, folded, services, sources } = useMemo(() => {
+  const { rows, axis, folded, services, byId } = useMemo(() => {
     const short = foldSpans(trace.spans);
     const shown = showsAll ? trace.spans : short.spans;
     const spans = toWaterfallSpans(shown, false);
+    const sources = new Map(shown.map((span) => [span.spanId, span]));
     return {
       rows: orderSpans(spans),
       axis: timeAxis(spans),
       folded: short.folded,
       // Nodes have one colour together, so that the guest stands out.
-      services: [...new Set(shown.map(({ service }) => service))],
-      sources: new Map(shown.map((span) => [span.spanId, span])),
+      services: [...new Set(spans.map((span) => span.party ?? sources.get(span.spanId)?.service))],
+      byId: sources,
     };
   }, [trace, showsAll]);
   const [shownCount, setShownCount] = useState(() =>
@@ -52,7 +54,7 @@ export function Waterfall({ trace }: { readonly trace: GetTraceResponse }) {
   );
   const shownRows = useMemo(() => firstRows(rows, shownCount), [rows, shownCount]);
   const failures = trace.spans.filter(({ error }) => error).length;
-  const open = sources.get(openId);
+  const open = byId.get(openId);
   return (
     <>
       <div class="trace-summary">
@@ -73,7 +75,7 @@ export function Waterfall({ trace }: { readonly trace: GetTraceResponse }) {
       {trace.droppedSpans === 0n ? null : (
         <p class="muted">{countText(Number(trace.droppedSpans), "further step")} did not fit into the answer.</p>
       )}
-      <div class="waterfall">
+      <div class="waterfall" data-calls={rows.some(({ span }) => span.party !== undefined)}>
         <div class="scale" aria-hidden="true">
           <span class="track">
             {[0, 0.25, 0.5, 0.75].map((share) => (
@@ -89,7 +91,7 @@ export function Waterfall({ trace }: { readonly trace: GetTraceResponse }) {
               <li
                 key={`${index} ${spanId}`}
                 data-failed={row.span.error}
-                data-colour={services.indexOf(sources.get(spanId)?.service ?? "") % COLOURS}
+                data-colour={services.indexOf(row.span.party ?? byId.get(spanId)?.service) % COLOURS}
               >
                 <SpanRow
                   row={row}
@@ -103,6 +105,11 @@ export function Waterfall({ trace }: { readonly trace: GetTraceResponse }) {
           })}
         </ol>
       </div>
+      {doubtNotes(rows.map(({ span }) => span)).map((note) => (
+        <p key={note} class="muted small">
+          {note}
+        </p>
+      ))}
       {rows.length === shownRows.length ? null : (
         <button type="button" onClick={() => setShownCount(shownCount + SPANS_AT_ONCE)}>
           Show more of {countText(rows.length - shownRows.length, "further step")}
@@ -127,6 +134,8 @@ function SpanRow({ row: { span, continues }, axis, isOpen, onToggle }: SpanRowPr
     <>
       <button type="button" aria-expanded={isOpen} onClick={onToggle}>
         <span class="name" style={indent}>
+          {span.doubt && <span class="muted">{doubtMark(span)}</span>}
+          {span.party && <b>{span.party} </b>}
           {span.error ? "✗ " : ""}
           {shortName(span.name)}
         </span>
@@ -138,7 +147,8 @@ function SpanRow({ row: { span, continues }, axis, isOpen, onToggle }: SpanRowPr
       </button>
       {[...(span.error && span.statusMessage !== "" ? [span.statusMessage] : []), ...span.notes].map((text, index) => (
         <p key={index} class="message" style={indent}>
-          <Sentence text={text} />
+          {/* In a statement of MySQL, backticks enclose no command. */}
+          {text.startsWith("waited for") ? <strong>{text}</strong> : <Sentence text={text} />}
         </p>
       ))}
     </>

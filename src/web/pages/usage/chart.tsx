@@ -27,6 +27,8 @@ interface ChartProps {
   /** Index of the time that all charts point at. Undefined: the newest. */
   readonly cursor: number | undefined;
   readonly onCursor: (index: number | undefined) => void;
+  /** A click or Enter leads on from this time. */
+  readonly onOpen: ((index: number) => void) | undefined;
 }
 
 /** On an axis of a day or more, the time alone would not say when it was. */
@@ -43,7 +45,7 @@ function tickText(timeMs: number, stepMs: number): string {
 }
 
 export function UsageChart(props: ChartProps) {
-  const { chart, all, cursor, onCursor } = props;
+  const { chart, all, cursor, onCursor, onOpen } = props;
   const box = useRef<HTMLDivElement>(null);
   const plot = useRef<UPlot>(undefined);
   const latest = useRef(props);
@@ -80,13 +82,19 @@ export function UsageChart(props: ChartProps) {
     value === null || value === undefined ? "–" : figureTexts[chart.unit](value);
   const figures = chart.series.map(({ label, values }) => ({ label, text: textOf(values[index]) }));
   const onKeyDown = (event: KeyboardEvent): void => {
+    if (event.key === "Enter") return onOpen?.(index);
     const next = { ArrowLeft: index - 1, ArrowRight: index + 1, Home: 0, End: last }[event.key];
     if (next === undefined) return;
     event.preventDefault();
     onCursor(Math.max(0, Math.min(last, next)));
   };
+  // A finger moves no pointer before it taps, so the place of the click counts.
+  const onClick = ({ clientX }: MouseEvent): void => {
+    const { current } = plot;
+    if (current !== undefined) onOpen?.(current.posToIdx(clientX - current.over.getBoundingClientRect().left));
+  };
   return (
-    <div class="chart">
+    <div class="chart" data-opens={onOpen !== undefined}>
       <h3>{chart.title}</h3>
       <ul class="legend">
         {figures.map(({ label, text }) => (
@@ -105,6 +113,7 @@ export function UsageChart(props: ChartProps) {
         aria-valuenow={index}
         aria-valuetext={`${timeOnAxis(all.timesMs[index] ?? 0, all)}: ${figures.map(({ label, text }) => `${text} ${label}`).join(", ")}`}
         onKeyDown={onKeyDown}
+        onClick={onClick}
         onBlur={() => onCursor(undefined)}
       />
     </div>
@@ -214,6 +223,8 @@ function useDarkScheme(): boolean {
   useEffect(() => {
     const update = (): void => setDark(query.matches);
     query.addEventListener("change", update);
+    // The scheme may have changed since the first drawing.
+    update();
     return () => query.removeEventListener("change", update);
   }, [query]);
   return isDark;

@@ -3,8 +3,9 @@ import type { ComponentChildren } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import type { TimelineEntry } from "#gen/api/blixard/v1/explain_pb.ts";
 import type { UsageHistory } from "#gen/api/blixard/v1/usage_pb.ts";
-import { type Charts, isBadNews, planCharts } from "#view/usage-charts.ts";
-import { parameterOf, setParameters } from "../data/address.ts";
+import type { Period } from "#model/calls/call-query.ts";
+import { type Charts, isBadNews, periodOfPoint, planCharts } from "#view/usage-charts.ts";
+import { navigate, parameterOf, setParameters } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
 import type { NodeCalls } from "../data/node-calls.ts";
 import { Choices, Loaded, Section, Sentence } from "../parts/parts.tsx";
@@ -69,17 +70,27 @@ export function UsageSection<T extends { readonly history?: UsageHistory | undef
   );
 }
 
-export function ChartGrid({ all, note }: { readonly all: Charts; readonly note: string }) {
+interface ChartGridProps {
+  readonly all: Charts;
+  readonly note: string;
+  /** Returns the page with the requests of a time. */
+  readonly pathOf?: (period: Period) => string;
+}
+
+export function ChartGrid({ all, note, pathOf }: ChartGridProps) {
   const [cursor, setCursor] = useState<number>();
+  const open = pathOf && ((index: number) => navigate(pathOf(periodOfPoint(all, index))));
   return (
     <>
       <div class="charts">
         {all.charts.map((chart) => (
-          <UsageChart key={chart.title} chart={chart} all={all} cursor={cursor} onCursor={setCursor} />
+          <UsageChart key={chart.title} chart={chart} all={all} cursor={cursor} onCursor={setCursor} onOpen={open} />
         ))}
       </div>
       <p class="muted small">
-        Figures of {timeOnAxis(all.timesMs.at(cursor ?? -1) ?? all.endMs, all)}. {note}
+        Figures of {timeOnAxis(all.timesMs.at(cursor ?? -1) ?? all.endMs, all)}.{" "}
+        {open && "Click a chart, or press Enter, to see the requests of that time. "}
+        {note}
       </p>
     </>
   );

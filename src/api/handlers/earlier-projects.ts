@@ -1,4 +1,4 @@
-/** Spans have only the name of their project, and outlive it. A later project with that name must not get them. Pure. */
+/** Spans and counts have only the name of their project, and outlive it. A later project with that name must not get them. Pure. */
 import { isInFuture } from "#base/clock.ts";
 import type { Span } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { projectKind } from "#kinds/declared/project.ts";
