@@ -3,6 +3,7 @@ import type { BenchmarkRow } from "./report.ts";
 
 export const BENCHMARKS: Readonly<Record<string, () => Promise<BenchmarkRow[]>>> = {
   "start-latency": async () => (await import("./start-latency.ts")).benchStartLatency(),
+  "container-boot": async () => (await import("./container-boot.ts")).benchContainerBoot(),
   "jail-start": async () => (await import("./jail-start.ts")).benchJailStart(),
   "api-throughput": async () => (await import("./api-throughput.ts")).benchApiThroughput(),
   "collector-outage": async () => (await import("./collector-outage.ts")).benchCollectorOutage(),

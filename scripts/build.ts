@@ -52,7 +52,7 @@ const OPTIONS: InputOptions = { cwd: repositoryDir, platform: "node", external, 
  *
  *   main.js        the program, with its parts in chunks/
  *   guardian.js, network-program.js, backup-worker.js, folder-opener.js, acme-worker.js, copy-relay.js,
- *   layer-converter.js, call-reader.js
+ *   layer-converter.js, call-reader.js, kernel-updater.js
  *                  separate programs
  *   history-thread.js
  *                  a thread of the daemon
@@ -72,6 +72,7 @@ export async function buildBundle(outDir: string): Promise<BundleFile[]> {
     ...(await bundleAlone("src/backup/folder-opener.ts", join(partialDir, "folder-opener.js"))),
     ...(await bundleAlone("src/certificate/main.ts", join(partialDir, "acme-worker.js"))),
     ...(await bundleAlone("src/history/main.ts", join(partialDir, "history-thread.js"))),
+    ...(await bundleAlone("guest/kernel/update.ts", join(partialDir, "kernel-updater.js"))),
     ...(await bundleAlone("src/image/layers/main.ts", join(partialDir, "layer-converter.js"))),
     ...(await bundleAlone("src/disks/qemu/relay-main.ts", join(partialDir, "copy-relay.js"))),
   ];

@@ -4,6 +4,7 @@
 #include "agent.h"
 
 #include <signal.h>
+#include <sys/timex.h>
 #include <time.h>
 
 #define FIRMWARE(name) "/sys/firmware/qemu_fw_cfg/by_name/opt/org.blixard/" name "/raw"
@@ -22,6 +23,20 @@ static void step_clock(uint32_t stream, char **words) {
   long step;
   if (!parse_number(words[0] + is_back, LONG_MAX, &step)) return send_error(stream, -EINVAL, "request");
   long result = set_clock(now_ms(CLOCK_REALTIME) + (is_back ? -step : step));
+  if (result < 0) return send_error(stream, result, "clock");
+  send_result(stream, WORDS("done"));
+}
+
+// adjust-clock [-]MILLISECONDS slew|step. A guest whose own NTP client keeps its time is left alone, or both would fight.
+static void adjust_clock(uint32_t stream, char **words) {
+  struct timex clock = {0};
+  if (sys(adjtimex, &clock) != TIME_ERROR) return send_result(stream, WORDS("done"));
+  if (equal(words[1], "step")) return step_clock(stream, words);
+  bool is_back = *words[0] == '-';
+  long slew;
+  if (!parse_number(words[0] + is_back, INT_MAX / 1000, &slew)) return send_error(stream, -EINVAL, "request");
+  clock = (struct timex){.modes = ADJ_OFFSET_SINGLESHOT, .offset = 1000 * (is_back ? -slew : slew)};
+  long result = sys(adjtimex, &clock);
   if (result < 0) return send_error(stream, result, "clock");
   send_result(stream, WORDS("done"));
 }
@@ -119,6 +134,7 @@ static const struct {
 } requests[] = {
     {"status", 0, report_status},
     {"step-clock", 1, step_clock},
+    {"adjust-clock", 2, adjust_clock},
     {"await-ready", 0, await_readiness},
     {"await-event", 0, await_event},
     {"plan", 1, accept_plan},

@@ -12,13 +12,16 @@ const UNSANDBOXED = ["-o", "APT::Sandbox::User=root"];
  * Downloads packages with everything they depend on that `isWanted` names, without installing them. The
  * system's package lists are used when they will do; else private ones are fetched into the cache, which
  * needs no root and changes nothing outside.
- * @param {{ roots: string[], isWanted: (name: string) => boolean, downloadDir: string, listsDir: string, say: (text: string) => void }} options
+ * @param {{ roots: string[], isWanted: (name: string) => boolean, downloadDir: string, listsDir: string, needsFreshLists?: boolean, say: (text: string) => void }} options
  * @returns {Promise<string[]>} the .deb files
  */
-export async function downloadPackages({ roots, isWanted, downloadDir, listsDir, say }) {
+export async function downloadPackages({ roots, isWanted, downloadDir, listsDir, needsFreshLists = false, say }) {
   for (const folder of [downloadDir, listsDir]) mkdirSync(folder, { recursive: true });
   // Without these files, apt reads all lists again for each command. Container images often disable them.
   const index = ["pkgcache", "srcpkgcache"].flatMap((name) => ["-o", `Dir::Cache::${name}=${join(listsDir, name)}`]);
+  if (needsFreshLists) {
+    return downloadFrom([...(await fetchPrivateLists(listsDir)), ...index], { roots, isWanted, downloadDir, say });
+  }
   try {
     return await downloadFrom(index, { roots, isWanted, downloadDir, say });
   } catch (error) {

@@ -17,7 +17,7 @@ const MAX_KERNEL_BYTES = 512 * 1024 * 1024;
 /**
  * Programs that decompress what Node 18 cannot.
  * @typedef {object} Decompressors
- * @property {string} busybox
+ * @property {readonly [string, ...string[]]} xz
  * @property {string} pinnedNode
  */
 
@@ -71,13 +71,13 @@ export function extractVmlinux(image, decompressors) {
  * @param {Decompressors} decompressors
  * @returns {Buffer}
  */
-function decompress(payload, { busybox, pinnedNode }) {
+function decompress(payload, { xz, pinnedNode }) {
   const body = payload.subarray(0, -4);
   const size = payload.readUInt32LE(payload.length - 4);
   const magic = payload.toString("hex", 0, 6);
   if (isLz4Legacy(body)) return decompressLz4Legacy(body, size);
   if (magic.startsWith("1f8b")) return gunzipSync(payload);
-  if (magic === "fd377a585a00") return pipeThrough([busybox, "xz", "-dc"], body);
+  if (magic === "fd377a585a00") return pipeThrough([...xz, "-dc"], body);
   if (magic.startsWith("28b52ffd")) {
     const program = "process.stdout.write(zlib.zstdDecompressSync(fs.readFileSync(0)))";
     return pipeThrough([pinnedNode, "--eval", program], body);

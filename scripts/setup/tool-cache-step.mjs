@@ -124,6 +124,15 @@ function listPackages(distribution) {
   return { roots: [...ROOTS, ...roots].sort(), dependencies: [...WANTED_DEPENDENCIES, ...dependencies] };
 }
 
+/** @param {ToolCacheOptions["distribution"]} distribution */
+export function listKernelPackages(distribution) {
+  const { roots, dependencies } = listPackages(distribution);
+  return {
+    roots: roots.filter((name) => name.startsWith("linux-")),
+    dependencies: dependencies.filter(({ source }) => source.startsWith("^linux-")),
+  };
+}
+
 /**
  * @param {string} cacheDir
  * @param {ToolCacheOptions["distribution"]} distribution
@@ -176,7 +185,7 @@ async function buildGeneration({ cacheDir, distribution, pinnedNode }, say) {
   const version = unpackKernel({
     rootDir: join(buildDir, "root"),
     kernelDir: join(buildDir, "kernel"),
-    decompressors: { busybox: findExecutable("busybox", toolFolders(buildDir)) ?? "busybox", pinnedNode },
+    decompressors: { xz: [findExecutable("busybox", toolFolders(buildDir)) ?? "busybox", "xz"], pinnedNode },
   });
   say(`guest kernel ${version}`);
 

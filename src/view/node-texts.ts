@@ -17,6 +17,7 @@ import { enumText } from "./enum-text.ts";
 import { labelsText } from "./labels-text.ts";
 import type { Property } from "./property.ts";
 import { ageText, shortDuration, timestampMs } from "./time.ts";
+import { runtimeText } from "./kernel-texts.ts";
 
 export function isUp({ state }: Node): boolean {
   return state === NodeState.READY;
@@ -129,6 +130,8 @@ export function nodeProperties(
     ["Runs under", runsUnder(node)],
     ["Why", whyInState(node)],
     ["Hypervisor", node.hypervisorVersion],
+    ["Guest kernel", node.guestRuntime?.kernel ?? ""],
+    ["Guest runtime", runtimeText(node.guestRuntime)],
     ["Processor", node.processor?.vendor ?? ""],
     ["VMs", String(node.vmCount)],
     ["Keeps room for", reservedText(node)],

@@ -28,6 +28,7 @@ import type { Property } from "./property.ts";
 import { ageText, changeText, secondText, shortDuration, timestampMs, timestampText } from "./time.ts";
 import { keptDataText } from "./trash-texts.ts";
 import { programFieldNames, programFields, type VmProgram } from "#model/vm/vm-programs.ts";
+import { kernelProperties } from "./kernel-texts.ts";
 
 /** `running` */
 export function stateName(state: VmState | undefined): string {
@@ -156,6 +157,7 @@ export function vmProperties(vm: Vm, nowMs: number, settings: readonly Property[
     ["Ready by", status?.state === VmState.RUNNING ? stateReason(vm) : ""],
     ["Node", status?.nodeId ?? ""],
     ["Runs under", hypervisorText(vm)],
+    ...kernelProperties(vm),
     ...settings,
     ["Address", vm.address],
     ["Checks", checksText(vm)],

@@ -27,6 +27,7 @@ import { vmSpecToReply } from "./vm-spec-codec.ts";
 import { vmStatusToMessage } from "./vm-status-codec.ts";
 import { mapModel } from "./mapping.ts";
 import { diskSetMapping } from "./disk-set-codec.ts";
+import type { OlderKernel } from "#model/image/runtime-version.ts";
 
 /** Baggage belongs to its caller and is not shown to others. */
 const trace = { toWire: (context: TraceContext) => traceCodec.toWire({ ...context, baggage: "" }) };
@@ -41,6 +42,7 @@ const diskCopyToMessage = mapModel<VmDiskCopy>().oneWayTo(VmDiskCopySchema, { no
 export interface ShownVm extends Vm {
   /** Its lifetime ends then. */
   readonly expireTimeMs?: number | undefined;
+  readonly olderKernel?: OlderKernel | undefined;
 }
 
 export function vmToMessage(vm: ShownVm): VmMessage {
@@ -66,6 +68,7 @@ export function listedVmToMessage(vm: ShownVm): VmMessage {
     generation: BigInt(intent.generation),
     createTime: timeToMessage(intent.createTimeMs),
     expireTime: optionalTimeToMessage(vm.expireTimeMs),
+    olderKernel: vm.olderKernel,
     // The time is that of the last state that the node has reported, not that of its loss.
     status: status.state === "lost" ? { ...shown, stateTime: undefined } : shown,
     origin: intent.origin && trace.toWire(intent.origin),

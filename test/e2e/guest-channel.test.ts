@@ -137,14 +137,25 @@ test("a pause only delays a command, and the guest's clock is right afterwards",
   using command = await startScript(machine.guest, COUNT);
   const count = followCount(command.stdout);
   await outputOf(machine.guest, "date -s @1000000000");
-  await waitFor("figures", () => machine.guest.figures(never).catch(() => undefined));
-  assert.ok(machine.guest.clockOffsetMs < -1e11, "the node knows that the clock is wrong");
   await machine.pause();
   await machine.resume();
   const before = count.last;
   await waitFor("more output", () => count.last > before + 100);
   const isRight = async () => Math.abs(Number(await outputOf(machine.guest, "date +%s")) - Date.now() / 1000) < 10;
   await waitFor("the right time", isRight);
+});
+
+test("the node keeps the clock of a running guest right: it steps a large error, and slews a small one", async () => {
+  const read = () => machine.guest.figures(never).catch(() => undefined);
+  await outputOf(machine.guest, "date -s @1000000000");
+  const errorSeconds = async () => Math.abs(Number(await outputOf(machine.guest, "date +%s")) - Date.now() / 1000);
+  await waitFor("the right time", async () => (await read()) && (await errorSeconds()) < 10);
+  // The clock now gains 5 %, until it is 300 ms ahead.
+  await waitFor("an exact clock", async () => (await read()) && Math.abs(machine.guest.clockOffsetMs) < 100);
+  await outputOf(machine.guest, "adjtimex -t 10500 && sleep 6 && adjtimex -t 10000");
+  // This prints what the kernel has yet to slew, and cancels it.
+  const slewUs = async () => Number(/offset: +(-?\d+)/.exec(await outputOf(machine.guest, "adjtimex -o 0"))?.[1]);
+  await waitFor("the clock to run slower", async () => (await read()) && (await slewUs()) < -20_000);
 });
 
 test("a command goes on while its guest is saved, and is gone in a clone, which has another boot ID and runs its renew command", async () => {

@@ -17,6 +17,8 @@ export async function buildEarlierRelease(): Promise<AsyncDisposable & { readonl
   await run("tar", ["--extract", "--file", archive], { cwd: directory });
   await symlink(join(REPOSITORY, "node_modules"), join(directory, "node_modules"));
   await run(process.execPath, ["scripts/build.ts"], { cwd: directory });
+  // Its client puts this kernel and this runtime into each container image.
+  await run(process.execPath, ["images/demo/build.ts", "--out", "images/demo/built"], { cwd: directory });
   const launcher = join(directory, "bin/blixard");
   return { launcher, [Symbol.asyncDispose]: () => rm(directory, { recursive: true, force: true }) };
 }

@@ -32,6 +32,7 @@ import { watchVms } from "./watch-vms.ts";
 import { type Present, withTrueValues } from "#wire/hidden-values.ts";
 import { withNewestSecrets } from "#kinds/declared/secret/vm-secrets.ts";
 import { withCrashWarning } from "#model/vm/crash-loop.ts";
+import { findOlderKernel } from "#store/cache/older-kernels.ts";
 
 interface VmRequest {
   /** Name or ID. */
@@ -105,7 +106,7 @@ function readSettings(ports: ServerPorts, { vm, project }: VmRequest, context: H
 function asShown({ cache, clock }: ServerPorts, vm: Vm): ShownVm {
   const view = cache.snapshot();
   const shown = withCrashWarning({ ...vm, intent: withNewestSecrets(view, vm.intent) }, clock.now());
-  return { ...shown, expireTimeMs: endOfLifetime(view, vm) };
+  return { ...shown, expireTimeMs: endOfLifetime(view, vm), olderKernel: findOlderKernel(view, vm) };
 }
 
 function inDetail(ports: ServerPorts, vm: Vm) {

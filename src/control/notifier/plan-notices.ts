@@ -64,8 +64,9 @@ export function planNotices(record: NotificationsRecord, request: NoticeRequest)
     return waitMs <= 0;
   }
 
-  const isWanted = ({ severity }: Problem): boolean =>
-    !notifier.spec.onlyFailures || severity === ProblemSeverity.FAILURE;
+  // Every upgrade leaves guests with an older kernel, and nobody has to get up for that.
+  const isWanted = ({ kind, severity }: Problem): boolean =>
+    kind !== "older_kernel" && (!notifier.spec.onlyFailures || severity === ProblemSeverity.FAILURE);
   const standsAlone = ({ causedBy }: Problem): boolean => histories.get(causedBy)?.some(isWanted) !== true;
   const open = request.problems.filter(isOpen);
 

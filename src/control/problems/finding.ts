@@ -33,6 +33,7 @@ export type ProblemKind =
   | "backup_late"
   | "backup_damaged"
   | "certificate_expiring"
+  | "older_kernel"
   | "telemetry_lost"
   | "network_broken"
   | "unhealthy";

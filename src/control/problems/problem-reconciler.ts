@@ -26,6 +26,7 @@ import { findDowntime, isRecovering } from "./find-downtime.ts";
 import { withFailedDrives } from "./find-failed-drives.ts";
 import { withLostNodes } from "./find-lost-nodes.ts";
 import { findObjectProblems } from "./find-object-problems.ts";
+import { distinctSubjects, findOlderKernelOf } from "./find-older-kernels.ts";
 import { findReportedProblems, isUnknown, type NodeChecks } from "./find-reported-problems.ts";
 import { findVmProblems } from "./find-vm-problems.ts";
 import { type Finding, problemIdOf, type Survey } from "./finding.ts";
@@ -130,9 +131,11 @@ async function findAll(
   const now = (): Survey => ({ ...lasting, view: pass.view(), nowMs: clock.now() });
   const moved: Vm[] = [];
   const rescued: Vm[] = [];
+  const olderKernels: Finding[] = [];
   const ofVms = await planEach(pass, pass.view().vms().toArray(), (vm) => {
     if (vm.placement?.move?.reason === "node_lost") moved.push(vm);
     if (vm.placement?.move?.reason === "drive_failed") rescued.push(vm);
+    olderKernels.push(...findOlderKernelOf(now(), vm));
     return findVmProblems(now(), vm);
   });
   const objects = allKinds.flatMap((kind) =>
@@ -149,6 +152,7 @@ async function findAll(
     ...findClusterProblems(survey),
     ...(checks === undefined ? [] : findReportedProblems(survey, checks)),
     ...findApplyProblems(survey),
+    ...distinctSubjects(olderKernels),
     ...withFailedApplies(survey, [...ofVms, ...ofObjects]),
   ];
   const all = withFailedDrives(survey, withLostNodes(survey, findings, moved), rescued);

@@ -9,9 +9,16 @@ export interface GuestRuntime {
   readonly build: string;
 }
 
+/** A boot would give the guest something newer. `OlderKernel` in the API describes the fields. */
+export interface OlderKernel {
+  readonly part: "kernel" | "runtime";
+  readonly offered: GuestRuntime;
+  readonly obstacle: string;
+}
+
 /** The numbers in them count as numbers, so 6.1.0-9 is older than 6.1.0-41, and that is older than 6.12.48. */
 export function compareVersions(left: string, right: string): number {
-  return left.localeCompare(right, "en", { numeric: true });
+  return left === right ? 0 : left.localeCompare(right, "en", { numeric: true });
 }
 
 /**

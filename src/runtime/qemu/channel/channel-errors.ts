@@ -24,7 +24,7 @@ export function withoutAgent(): BlixardError {
 /** Guests outlive upgrades, so their agent can have another version than the node. */
 function unknownRequest(): BlixardError {
   return new BlixardError("GUEST_AGENT_MISSING", "the guest's agent does not know this request", {
-    hint: "Restart the VM. If its image contains the agent, as the demo image and container images do, import the image again first.",
+    hint: "Restart the VM. If its image contains the agent, as the demo image does, import the image again first.",
   });
 }
 

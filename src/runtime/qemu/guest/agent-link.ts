@@ -146,9 +146,13 @@ export class AgentLink implements GuestChannel {
 
   /** The clock of a halted guest stops. Without a session, the next one corrects it. */
   correctClock(): void {
+    this.#keepClock(this.#clock.correct);
+  }
+
+  #keepClock(work: () => Promise<void>): void {
     const session = this.#agent.port?.session;
     if (session === undefined || !this.#isAllowed) return;
-    this.#clock.correct().catch((error: unknown) => {
+    work().catch((error: unknown) => {
       if (!session.signal.aborted) this.#options.warn("could not correct the guest's clock", error);
     });
   }
@@ -227,6 +231,7 @@ export class AgentLink implements GuestChannel {
     const answer = await this.#agent.ask(["figures"], FIGURES_TIMEOUT_MS, signal);
     const { timeMs, figures } = parseFigures(answer, note.memoryBytes);
     this.#clock.measure(timeMs, askedMs);
+    this.#keepClock(this.#clock.removeDrift);
     return figures;
   }
 

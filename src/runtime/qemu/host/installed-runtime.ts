@@ -122,7 +122,7 @@ export async function chooseKernel(builtDir: string, dataDir: string): Promise<F
   return hasAllDrivers && compareVersions(updated.version, installed.version) > 0 ? updated : installed;
 }
 
-async function readKernel(folder: string): Promise<FoundKernel | undefined> {
+export async function readKernel(folder: string): Promise<FoundKernel | undefined> {
   const description = await readDescription(kernelSchema, join(folder, "kernel.json"));
   return description && { ...description, folder };
 }

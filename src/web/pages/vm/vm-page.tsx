@@ -37,6 +37,7 @@ import { VmTerminal } from "./terminal.tsx";
 import { VmOverview } from "./vm-overview.tsx";
 import { VmStorage } from "./vm-storage.tsx";
 import { VmLink } from "./vm-table.tsx";
+import { kernelProperties } from "#view/kernel-texts.ts";
 
 const tabs = {
   "": "Overview",
@@ -171,6 +172,7 @@ function Settings({ vm }: { readonly vm: Vm }) {
   const properties: readonly Property[] = [
     ...specProperties(vm),
     ["Runs under", hypervisorText(vm)],
+    ...kernelProperties(vm),
     ["Generation", String(vm.generation)],
     ["Changed", changeText(vm.metadata?.updated)],
     ["ID", vm.id],
