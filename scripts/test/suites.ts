@@ -122,6 +122,7 @@ export const SUITES: readonly Suite[] = [
   { ...LONG, files: filesIn("test/integration", "ntfy"), needs: ["ntfy"] },
   { ...LONG, files: filesIn("test/integration", "reading-calls") },
   { ...CI, files: ["test/integration/**"] },
+  { ...LONG, files: ["test/calls/*"], needs: ["database-servers", "drivers"] },
 
   { ...CI, files: filesIn("test/docs", "tutorial") },
   { ...LONG, files: filesIn("test/docs", "guides"), limitMinutes: 40, needs: ["ssh-guest"] },

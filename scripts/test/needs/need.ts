@@ -9,6 +9,7 @@ export type Need =
   | "database-servers"
   | "disk-tools"
   | "docker-compose"
+  | "drivers"
   | "etcd-versions"
   | "go"
   | "hardened-host"

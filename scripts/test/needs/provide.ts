@@ -38,6 +38,7 @@ const PROVIDERS: Readonly<Record<Need, Provider>> = {
   runc: fromDebian("runc"),
   shells: fromDebian("zsh", "fish"),
   systemd: fromDebian("systemd"),
+  drivers: provideDrivers,
   "etcd-versions": provideEtcdVersions,
   go: provideGo,
   "docker-compose": () => fromConda("docker-compose", "docker-compose"),
@@ -101,6 +102,20 @@ async function fromConda(name: string, ...packages: readonly string[]): Promise<
 async function provideGo(): Promise<Provision> {
   const go = await findGo({ path: process.env["PATH"] ?? "" }).catch(() => undefined);
   return go === undefined ? fromConda("go", "go-nocgo") : { programsDir: join(go.path, "..") };
+}
+
+/** These are the languages of `test/calls/` with their drivers for databases, and the tools that check the traffic. */
+async function provideDrivers(cleanup: AsyncDisposableStack): Promise<Provision> {
+  await fromDebian(
+    ...["tcpdump", "tshark", "libfcgi-bin", "php-cli", "php-fpm", "php-pgsql", "php-mysql", "php-redis"],
+    ...["python3-psycopg", "python3-psycopg2", "python3-pymysql", "python3-redis", "python3-grpcio"],
+    ...["default-jdk-headless", "libpostgresql-jdbc-java", "libmariadb-java"],
+    ...["ruby-pg", "ruby-mysql2", "ruby-redis", "ruby-webrick"],
+  )(cleanup);
+  const { programsDir } = await provideGo();
+  const { buildDrivers } = await import("#test/calls/build-drivers.ts");
+  await buildDrivers({ PATH: `${programsDir}:${process.env["PATH"]}` });
+  return {};
 }
 
 function fromGo(name: ProgramName): Provider {
