@@ -60,7 +60,8 @@ const request = fc.oneof(
   fc.tuple(
     fc
       .constantFrom(
-        ...["status", "step-clock", "await-ready", "accept", "hook", "power-off", "run", "file", "probe", "figures"],
+        ...["status", "step-clock", "await-ready", "await-event", "plan", "programs", "restart"],
+        ...["accept", "hook", "power-off", "run", "file", "probe", "figures"],
         ...["measure-disks", "freeze-file-systems", "freeze", "thaw", "renew", "unknown"],
       )
       .map((name) => [name]),

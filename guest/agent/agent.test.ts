@@ -11,11 +11,13 @@ import { after, before, describe, test } from "node:test";
 import { succeeds } from "#base/waiting.ts";
 import { helloLine, POWER_OFF_LINE } from "#runtime/qemu/channel/frames.ts";
 import type { AgentLink } from "#runtime/qemu/guest/agent-link.ts";
+import { agentBuildSum, agentProgram } from "#runtime/qemu/seed/agent-program.ts";
 import { freePort } from "#test/support/free-port.ts";
 import { contentOf, firstLineOf, outputOf, piecesOf, resultOf, startScript } from "#test/support/guest-commands.ts";
 import { anInstanceNote } from "#test/support/instance-note.ts";
 import { greetAgent, linkTo, type NativeAgent, startNativeAgent } from "#test/support/native-agent.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { sumOfBuild } from "./build.ts";
 
 const never = new AbortController().signal;
 const isInterrupted = { code: "GUEST_STREAM_INTERRUPTED" };
@@ -42,6 +44,11 @@ async function isAlive(pid: string): Promise<boolean> {
 }
 
 const untilEnded = (pid: string): Promise<unknown> => waitFor(`the end of ${pid}`, async () => !(await isAlive(pid)));
+
+test("the agent that guests and these tests get was built after the last change of its sources", () => {
+  const sum = sumOfBuild(Buffer.from(agentProgram, "base64"));
+  assert.equal(sum, agentBuildSum, "run `node_modules/.bin/node guest/agent/build.ts`");
+});
 
 test("a probe gets the first line of an answer that does not end, and says why a port refuses it", async () => {
   const server = createServer((socket) => socket.pipe(socket)).listen(0, "127.0.0.1");

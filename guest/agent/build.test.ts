@@ -4,10 +4,10 @@ import { mkdtempDisposable, readFile, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { agentBuildSum, agentCompiler, agentProgram } from "#runtime/qemu/seed/agent-program.ts";
+import { agentCompiler, agentProgram } from "#runtime/qemu/seed/agent-program.ts";
 import { isWaived, WAIVED } from "#test/support/capability.ts";
 import { greetAgent, startNativeAgent } from "#test/support/native-agent.ts";
-import { compileAgent, describeCompiler, sumOfBuild } from "./build.ts";
+import { compileAgent, describeCompiler } from "./build.ts";
 
 const shipped = Buffer.from(agentProgram, "base64");
 const REBUILD = "run `node_modules/.bin/node guest/agent/build.ts`";
@@ -19,11 +19,7 @@ async function store(content: string | Buffer, name = "program"): Promise<string
   return join(directory.path, name);
 }
 
-test("the agent that guests get was built after the last change of its sources", () => {
-  assert.equal(sumOfBuild(shipped), agentBuildSum, REBUILD);
-});
-
-test("its compiler makes exactly these bytes of the sources", async (context) => {
+test("the agent's compiler makes exactly the shipped bytes of the sources", async (context) => {
   if (isWaived("agent-compiler")) return context.skip(`${WAIVED}agent-compiler`);
   const advice = "Another compiler makes other bytes. BLIXARD_TEST_WAIVE=agent-compiler skips this test.";
   assert.equal(await describeCompiler(), agentCompiler, advice);

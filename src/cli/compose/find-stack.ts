@@ -29,6 +29,8 @@ export interface StackOfFiles {
   readonly stack: Stack | undefined;
   /** See `ListStacksResponse.similar`. */
   readonly similar: readonly Stack[];
+  /** See `ListStacksResponse.refuses_check_times`. */
+  readonly refusesCheckTimes: boolean;
   /** The files have these, in any profile. */
   readonly serviceNames: readonly string[];
   readonly loaded: Project;
@@ -73,14 +75,14 @@ export async function findStack(
   }
   const [project, services] = [chosenProject ?? home, describeServices(loaded)];
   const asked = { project, header: headerFor(loaded.name), services };
-  const { stacks, similar } = await askForStack(context, asked, { withoutStatus });
+  const { stacks, similar, refusesCheckTimes } = await askForStack(context, asked, { withoutStatus });
   const [stack] = stacks;
   const name =
     stack === undefined || prefixOf(stack.name) === prefixOf(loaded.name) || loaded.nameSource !== "folder"
       ? loaded.name
       : stack.name;
   const serviceNames = services.map((service) => service.name);
-  return { name, project, stack, similar, serviceNames, loaded, header: headerFor(name), services };
+  return { name, project, stack, similar, refusesCheckTimes, serviceNames, loaded, header: headerFor(name), services };
 }
 
 /** @throws BlixardError STACK_CONFLICT */
@@ -95,7 +97,7 @@ export async function askForStack(
     const { code } = fromRpcError(error);
     // Such a server cannot say which ports VMs have. Moving them to services would restart the VMs.
     if (code === forOlderPeers("stacks", "UNIMPLEMENTED"))
-      return create(ListStacksResponseSchema, { portUses: { vmPorts: more.addresses ?? [] } });
+      return create(ListStacksResponseSchema, { portUses: { vmPorts: more.addresses ?? [] }, refusesCheckTimes: forOlderPeers("checkTimes", true) });
     // The apply creates the project, or says what is wrong with it or with the files.
     if (code === "OBJECT_NOT_FOUND" || code === "INVALID_ARGUMENT") return create(ListStacksResponseSchema);
     throw error;

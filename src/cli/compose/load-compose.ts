@@ -69,6 +69,7 @@ export async function loadCompose(
     reachesLan: true,
     readsImages: true,
     stack: found.stack,
+    refusesCheckTimes: found.refusesCheckTimes,
     volumes,
     images,
     appliedServices: selection.services,

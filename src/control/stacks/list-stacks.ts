@@ -1,6 +1,7 @@
 /** Answers ListStacks. Pure. */
 import type { ApplyHeader, ListStacksRequest } from "#gen/api/blixard/v1/apply_pb.ts";
 import type { Stack } from "#gen/api/blixard/v1/stack_pb.ts";
+import { allServersHave } from "#model/cluster/rolling-upgrade.ts";
 import { hasRole, type Principal, requireRole } from "#model/access/principal.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { checkStackRequest, checkTexts } from "./check-request.ts";
@@ -52,6 +53,7 @@ export function findStackOfFile(
     similar: similar.map((stack) => shown(view, stack, true)),
     substitutes: isOperator ? planSubstitutes(view, { ...file, project, own, addresses }) : {},
     portUses: findPortUses(view, project, addresses),
+    refusesCheckTimes: !allServersHave(view.nodes(), "checkTimes"),
   };
 }
 

@@ -28,7 +28,7 @@ import {
 import { requestFieldName, type VmFieldName, vmFields, type VmSpecValues } from "#model/vm/vm-fields.ts";
 import type { Vm, VmIntent, VmSettings } from "#model/vm/vm.ts";
 import { refusePastLifetime } from "#model/vm/vm-lifetime.ts";
-import { isTimeOfCheck, withoutCheckTimes } from "#model/vm/ready-patience.ts";
+import { givesImageCheckPatience, isTimeOfCheck, withoutCheckTimes } from "#model/vm/ready-patience.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { neighbourOf } from "#store/cache/vm-index.ts";
 import {
@@ -135,7 +135,9 @@ export function selectImmediate(fields: readonly VmFieldName[], vm: Vm, next: Vm
     { ...next, spec: withoutCheckTimes(next.spec) },
   );
   const hasPassed = vm.status.readiness === "guest" && vm.status.state === "running";
-  if (hasPassed && felt.every((name) => atOnce.includes(name) && name !== "disks"))
+  // After a move, a guest of 0.2.0 would read only the beginning of its longer script of settings.
+  const keepsScript = vm.status.machine?.runtime !== undefined || !givesImageCheckPatience(vm.intent.spec, next.spec);
+  if (hasPassed && keepsScript && felt.every((name) => atOnce.includes(name) && name !== "disks"))
     return fields.filter((name) => atOnce.includes(name) || isTimeOfCheck(name) || name === "programs");
   if (!atOnce.includes("disks") || vm.intent.spec.onNodeLoss === "hold") return atOnce;
   // From the moment that it has a persistent disk, the VM must not start elsewhere without its user's consent.

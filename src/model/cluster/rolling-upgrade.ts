@@ -17,7 +17,7 @@
 export const OLDEST_RELEASE = "0.2.0";
 
 /** This program announces it. A peer that announces none has level 0. */
-export const FEATURE_LEVEL = 16;
+export const FEATURE_LEVEL = 17;
 
 interface UpgradeFeature {
   readonly level: number;
@@ -122,6 +122,12 @@ export const upgradeFeatures = {
     since: "0.3.0",
     reason:
       "A node of 0.2.0 would mount a read-only volume writable, and the whole volume in place of a subpath. So no VM gets such a mount while there is one.",
+  },
+  checkTimes: {
+    level: 17,
+    since: "0.3.0",
+    reason:
+      "A server of 0.2.0 refuses the times of a ready check in the spec of a group or a job. So a client leaves those of a Compose file out while there is such a server.",
   },
 } as const satisfies Readonly<Record<string, UpgradeFeature>>;
 

@@ -15,6 +15,13 @@ export function hasPatience(spec: VmSpec): boolean {
   return [spec, ...spec.programs].some(({ readyPatienceMs }) => readyPatienceMs > 0);
 }
 
+/** The first apply of a Compose file after the upgrade from 0.2.0 does this. */
+export function givesImageCheckPatience(before: VmSpec, after: VmSpec): boolean {
+  const countOf = (spec: VmSpec): number =>
+    [spec, ...spec.programs].filter(({ readyCommand, readyPatienceMs }) => readyCommand === "" && readyPatienceMs > 0).length;
+  return countOf(after) > countOf(before);
+}
+
 const WITHOUT_TIMES = { readyPatienceMs: 0, readyIntervalMs: 0, readyStartPeriodMs: 0, readyStartIntervalMs: 0 };
 
 /** A program that has passed its check would be the same with other values of these fields. */

@@ -88,7 +88,7 @@ export function addCheck(translation: Translation, service: Service, table: Tabl
   const times = TIME_KEYS.map((key) => [key, numberOf(origin, key) ?? 0] as const).filter(([, timeMs]) => timeMs > 0);
   // A ready command without any of these times would run every second.
   if (hasOwn && times.length === 0) times.push(["interval", DOCKER_CHECK.intervalMs]);
-  for (const [key, timeMs] of times)
+  for (const [key, timeMs] of translation.options.refusesCheckTimes === true ? [] : times)
     table.set(`ready_${key}`, formatDuration(Math.round(Math.min(Math.max(timeMs, minimum), maximum))), origin);
   if (!hasOwn && !inherits) return 0;
   const allowedMs =

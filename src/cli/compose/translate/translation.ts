@@ -24,6 +24,8 @@ export interface TranslationOptions {
   readonly imageVolumes?: ReadonlyMap<string, readonly string[]> | undefined;
   /** These have a `HEALTHCHECK`. The same commands know that. */
   readonly checkedImages?: ReadonlySet<string> | undefined;
+  /** The cluster does not know them yet. */
+  readonly refusesCheckTimes?: boolean | undefined;
   /** The command reads the images of the services that it applies, and then translates again. */
   readonly readsImages?: boolean | undefined;
   /** The cluster has this stack of the project now. */
