@@ -63,7 +63,7 @@ export async function compileAgent(moreFlags: readonly string[] = []): Promise<B
 if (import.meta.main) {
   // The fuzzer needs this build, so sources that break it are not shipped.
   const [program] = await Promise.all([compileAgent(), compileAgent(SANITIZER_FLAGS)]);
-  const lines = program.toString("base64").match(/.{1,200}/g) ?? [];
+  const lines = program.toString("base64").match(/.{1,400}/g) ?? [];
   await writeFile(
     TARGET,
     [

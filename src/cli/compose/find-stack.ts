@@ -97,7 +97,10 @@ export async function askForStack(
     const { code } = fromRpcError(error);
     // Such a server cannot say which ports VMs have. Moving them to services would restart the VMs.
     if (code === forOlderPeers("stacks", "UNIMPLEMENTED"))
-      return create(ListStacksResponseSchema, { portUses: { vmPorts: more.addresses ?? [] }, refusesCheckTimes: forOlderPeers("checkTimes", true) });
+      return create(ListStacksResponseSchema, {
+        portUses: { vmPorts: more.addresses ?? [] },
+        refusesCheckTimes: forOlderPeers("checkTimes", true),
+      });
     // The apply creates the project, or says what is wrong with it or with the files.
     if (code === "OBJECT_NOT_FOUND" || code === "INVALID_ARGUMENT") return create(ListStacksResponseSchema);
     throw error;

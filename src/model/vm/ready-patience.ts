@@ -18,7 +18,8 @@ export function hasPatience(spec: VmSpec): boolean {
 /** The first apply of a Compose file after the upgrade from 0.2.0 does this. */
 export function givesImageCheckPatience(before: VmSpec, after: VmSpec): boolean {
   const countOf = (spec: VmSpec): number =>
-    [spec, ...spec.programs].filter(({ readyCommand, readyPatienceMs }) => readyCommand === "" && readyPatienceMs > 0).length;
+    [spec, ...spec.programs].filter(({ readyCommand, readyPatienceMs }) => readyCommand === "" && readyPatienceMs > 0)
+      .length;
   return countOf(after) > countOf(before);
 }
 

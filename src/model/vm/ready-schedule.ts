@@ -6,9 +6,13 @@
  * with new data gets Docker's delay, and a server must also listen beyond the loopback. A program with data of its own is
  * checked early, as soon as it listens, because that delay would be added to each restart and each failover.
  */
-import type { ImageHealthCheck } from "../image/image-config.ts";
 
-export type CheckTimes = Pick<ImageHealthCheck, "intervalMs" | "startPeriodMs" | "startIntervalMs">;
+/** These have the meaning that Docker gives them. */
+export interface CheckTimes {
+  readonly intervalMs: number;
+  readonly startPeriodMs: number;
+  readonly startIntervalMs: number;
+}
 
 /** All times count from the start of the program. */
 export interface ReadySchedule {
