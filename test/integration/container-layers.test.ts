@@ -17,7 +17,6 @@ import { archiveOfLayers, type LayerEntry, tarOf } from "#test/support/layer-ima
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { imageConfigOf } from "#model/image/image-config.ts";
 import { parseOciConfig } from "#model/image/oci-image.ts";
-import { CONTAINER_WORKLOAD } from "#model/image/image.ts";
 
 const run = promisify(execFile);
 const never = new AbortController().signal;
@@ -110,17 +109,17 @@ test("a node knows the configuration of a container image, also of one that a ba
   async function load(commandLine: string, parts: readonly (readonly [string, Buffer])[]) {
     const files = parts.map(([role, { length }]) => ({ role, sizeBytes: length }));
     const data = Readable.from(parts.map(([, content]) => content));
-    using imported = await images.import({ name: "app", files, commandLine, operationId: "op" }, data, never);
+    using imported = await images.import(
+      { name: "app", files, commandLine, guestAgent: commandLine !== "", operationId: "op" },
+      data,
+      never,
+    );
     return await images.materialize(imported.manifest, never);
   }
-  const kernel = ["kernel", aKernel(2048)] as const;
-  const image = await load(CONTAINER_WORKLOAD, [
-    kernel,
-    ["disk", archiveOfLayers([layer(app)], { fields: { config } })],
-  ]);
+  const image = await load("", [["disk", archiveOfLayers([layer(app)], { fields: { config } })]]);
+  assert.deepEqual([image.kernelPath, image.usesNodeKernel, image.guestAgent], [undefined, true, true]);
   assert.deepEqual(image.config, imageConfigOf({ config }));
   const restored = await load(image.commandLine, [
-    kernel,
     ["layers", await readFile(image.disk?.layerPaths?.[0] ?? "")],
     ["disk", await readFile(image.disk?.path ?? "")],
   ]);

@@ -123,6 +123,8 @@ async function prepareJob(
     options.containerImage,
   );
   const { config, diffIds } = parseContainerConfig(String(archived.config), archived.layers.length);
+  // This refuses what no guest could run.
+  const imageConfig = imageConfigOf(config);
   options.onContainerConfig?.(config);
   const offered = layerFiles.stored;
   if (chooseLayerFiles(offered, diffIds).length < offered.length) {
@@ -145,7 +147,7 @@ async function prepareJob(
     diskFile: "disk",
     ownFiles: {
       "config.json": JSON.stringify({ config: config.config }),
-      program: formatProgramScript(imageConfigOf(config)),
+      ...(options.hasKernel === true && { program: formatProgramScript(imageConfig) }),
     },
     user: config.config?.User ?? "",
     maximumBytes,

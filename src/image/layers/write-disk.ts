@@ -35,7 +35,7 @@ import { MAXIMUM_FILES, tooManyFiles } from "./read-layer.ts";
 /** As mkfs.ext4 chooses for a disk of 1 GiB. */
 const JOURNAL_BLOCKS = 8192;
 const MAXIMUM_LINKS = 65_000;
-/** Those that ext4 reserves, and those of `/lost+found`, `/.blixard` and its two files, do not count as files of the image. */
+/** Those that ext4 reserves, and those of `/lost+found`, `/.blixard` and at most two files in it, do not count as files of the image. */
 const OWN_INODES = FIRST_INODE - 1 + 4;
 
 interface NumberedInode {
