@@ -248,9 +248,8 @@ async function compareGuests(): Promise<BenchmarkRow[]> {
   await run("debugfs", ["-R", `rdump / ${root}`, raw]);
   await run("mkfs.ext4", ["-q", "-F", "-m", "0", "-d", root, raw, "1G"]);
   await run("qemu-img", ["convert", "-O", "qcow2", raw, whole]);
-  const boots = ["--kernel", ...pathsOf(ImageFileRole.KERNEL), "--initrd", ...pathsOf(ImageFileRole.INITRD)];
   const settings = ["--cmdline", image?.commandLine ?? "", "--guest-agent"];
-  await succeed(node.cli(["image", "import", "whole", whole, ...boots, ...settings], { timeoutMs: TIMEOUT_MS }));
+  await succeed(node.cli(["image", "import", "whole", whole, ...settings], { timeoutMs: TIMEOUT_MS }));
   await boot("whole");
   const ratios: { timeMs: number; memoryBytes: number }[] = [];
   for (let pair = 0; pair < BOOT_PAIRS; pair++) {

@@ -2,7 +2,6 @@
 import { mkdir, rename, rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { BlixardError } from "#base/errors.ts";
-import { GUEST_RUNTIME_DIR, packagePath } from "#config/paths.ts";
 import { compareVersions } from "#model/image/runtime-version.ts";
 import { runCommand } from "#process/run.ts";
 import { throwStorageError } from "#process/storage-error.ts";
@@ -24,13 +23,23 @@ const ENTRY = join(
   import.meta.filename.endsWith(".ts") ? "../../guest/kernel/update.ts" : "../kernel-updater.js",
 );
 
-/** @param environment apt may need a proxy from it. @throws BlixardError DOWNLOAD_FAILED, DISK_FULL, DATA_DIRECTORY_UNUSABLE */
-export async function updateKernel(
-  dataDir: string,
-  environment: Readonly<Record<string, string | undefined>>,
-  signal: AbortSignal,
-): Promise<KernelUpdate> {
-  const before = (await chooseKernel(packagePath(GUEST_RUNTIME_DIR), dataDir))?.version ?? "";
+export interface KernelUpdateOptions {
+  readonly dataDir: string;
+  /** It has the kernel of the installation. */
+  readonly builtDir: string;
+  /** apt may need a proxy from it. */
+  readonly environment: Readonly<Record<string, string | undefined>>;
+  readonly signal: AbortSignal;
+}
+
+/** @throws BlixardError DOWNLOAD_FAILED, DISK_FULL, DATA_DIRECTORY_UNUSABLE */
+export async function updateKernel({
+  dataDir,
+  builtDir,
+  environment,
+  signal,
+}: KernelUpdateOptions): Promise<KernelUpdate> {
+  const before = (await chooseKernel(builtDir, dataDir))?.version ?? "";
   const folder = resolve(dataDir, UPDATED_KERNEL_FOLDER);
   const partial = `${folder}.partial`;
   const discard = (path: string): Promise<void> => rm(path, { recursive: true, force: true }).catch(throwStorageError);

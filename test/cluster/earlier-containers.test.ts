@@ -100,5 +100,14 @@ test("containers of the last release resume, move, fail over and come from templ
       new RegExp(`^Kernel:? +${RegExp.escape(release)}[^;]*$\\n^Runtime`, "m"),
     );
     assert.match(await run(first, "vm renew-kernel"), /no guest is older/);
+
+    // A guest with the node's runtime becomes a template and moves too, although its image has another runtime.
+    await run(first, "vm exec db -- sh -c", "echo in memory >/dev/shm/file");
+    await run(first, "template create renewed --vm db");
+    await run(first, "vm create copy --template renewed --wait");
+    await run(first, `vm migrate db --to ${third.id} --wait`);
+    for (const vm of ["db", "copy"]) {
+      assert.deepEqual([await look(vm), (await kernelOf(vm))?.startsWith(release)], [CONTINUED, true]);
+    }
   });
 });

@@ -1,4 +1,5 @@
 /** `blixard node update-kernel` */
+import { GUEST_RUNTIME_DIR, packagePath } from "#config/paths.ts";
 import { defineCommand } from "../../command.ts";
 import { configOptions, loadNodeConfig } from "../../config-sources.ts";
 
@@ -12,7 +13,8 @@ export const nodeUpdateKernel = defineCommand({
     const { config, warnings } = await loadNodeConfig(options, io);
     await printer.warn(...warnings);
     const { updateKernel } = await import("#daemon/update-kernel.ts");
-    const { before, fetched, isNewer } = await updateKernel(config.node.dataDir, io.environment, signal);
+    const folders = { dataDir: config.node.dataDir, builtDir: packagePath(GUEST_RUNTIME_DIR) };
+    const { before, fetched, isNewer } = await updateKernel({ ...folders, environment: io.environment, signal });
     if (!isNewer) return printer.lines([`Containers keep kernel ${before}. The distribution has ${fetched}.`]);
     return printer.lines([
       `Containers that boot from now on get kernel ${fetched}.`,

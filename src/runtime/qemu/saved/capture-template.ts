@@ -254,6 +254,8 @@ function planCopy(plan: QemuPlan): QemuPlan {
   return {
     ...plan,
     memory: { kind: "shared", fileName: MEMORY },
+    // Only a boot reads it.
+    hasGuestPlan: false,
     diskAccess: undefined,
     devices: { ...plan.devices, vhost: false },
     network: plan.network?.kind === "tap" ? plan.network : plan.network && loose,
