@@ -119,7 +119,7 @@ export function buildWordpressImage(): Promise<string> {
 const MARIADB_START = `set -e
 mkdir -p /run/mysqld
 set -- --no-defaults --user=root --datadir=/data --skip-name-resolve --innodb-log-file-size=8M
-[ -d /data/mysql ] || mariadb-install-db "$@" --skip-test-db
+[ -d /data/mysql ] || mariadb-install-db "$@" --skip-test-db --force
 echo "CREATE DATABASE IF NOT EXISTS shop;
 GRANT ALL ON shop.* TO shop IDENTIFIED BY '$MARIADB_PASSWORD';" >/tmp/init.sql
 exec mariadbd "$@" --init-file=/tmp/init.sql`;
