@@ -109,9 +109,9 @@ export function buildWordpressImage(): Promise<string> {
   return build("wordpress", "wordpress,php-cli,php-mysql", {
     "/usr/share/wordpress/wp-config.php": WORDPRESS_SETTINGS,
     "/app/mu-plugins/pages.php": WORDPRESS_PLUGIN,
-    "/app/install.php": WORDPRESS_INSTALLATION,
+    "/app/set-up.php": WORDPRESS_INSTALLATION,
     "/app/php.ini": ["mysqlnd", "mysqli", "ctype"].map((name) => `extension=${name}`).join("\n"),
-    "/start": "set -e\nphp8.2 -c /app /app/install.php\nexec php8.2 -c /app -S 0.0.0.0:8000 -t /usr/share/wordpress",
+    "/start": "set -e\nphp8.2 -c /app /app/set-up.php\nexec php8.2 -c /app -S 0.0.0.0:8000 -t /usr/share/wordpress",
   });
 }
 
