@@ -35,7 +35,7 @@ export interface CallEnvironment {
   readonly tasks: Tasks;
 }
 
-/** The calls share these with all other telemetry of the machine. */
+/** The calls get these from the inlet of their machine. */
 export interface MachinePipeline {
   readonly resource: () => SpanResource;
   readonly rate: TokenBucket;
