@@ -30,6 +30,7 @@ export async function benchContainerBoot(): Promise<BenchmarkRow[]> {
   earlierNode.launcher = release.launcher;
   await earlierNode.startDaemon();
   await using node = await TestNode.start();
+  for (const client of [release.clientOf(earlierNode), node]) await importShellImage(client, "app");
   const [bootEarlier, bootNow] = [await prepareBoots(earlierNode), await prepareBoots(node)];
   const pairs: { readonly earlier: Boot; readonly now: Boot }[] = [];
   for (let index = -WARM_UP_PAIRS; index < PAIRS; index++) {
@@ -50,7 +51,6 @@ export async function benchContainerBoot(): Promise<BenchmarkRow[]> {
 }
 
 async function prepareBoots(node: TestNode): Promise<() => Promise<Boot>> {
-  await importShellImage(node, "app");
   const vms = createClient(VmService, createGrpcTransport(await connectToNode(node)));
   const { pid: daemonPid } = await node.endpoints();
   let count = 0;

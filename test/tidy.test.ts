@@ -184,7 +184,7 @@ const layersOfDisks: Readonly<Record<string, string>> = {
 };
 
 /** These commands load the daemon, and only when they run. */
-const commandsWithDaemon = ["cluster/recover", "doctor", "node/report/command", "node/run"];
+const commandsWithDaemon = ["cluster/recover", "doctor", "node/report/command", "node/run", "node/update-kernel"];
 
 const folders = readdirSync(join(repositoryDir, "src"), { withFileTypes: true })
   .filter((entry) => entry.isDirectory())

@@ -52,7 +52,8 @@ test("containers of the last release resume, move, fail over and come from templ
       for (const { id } of [second, third]) await run(first, `node uncordon ${id}`);
     }
 
-    await importShellImage(first.node, "app", CONFIG);
+    await assert.rejects(importShellImage(first.node, "app", CONFIG), /needs a kernel in the image/);
+    await importShellImage(old.clientOf(first.node), "app", CONFIG);
     await createOnFirst("vm create db --image app --memory 128MiB --env OF_VM=set");
     await run(first, "vm exec db -- sh -c", "echo on disk >/data/file; echo in memory >/dev/shm/file; sync");
     await run(first, "template create saved --vm db");

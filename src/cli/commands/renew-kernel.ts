@@ -4,16 +4,16 @@ import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { ListVmsResponseSchema, type Vm, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { assignedOf, isInProgress } from "#kinds/declared/group/versions.ts";
 import { inProject } from "#model/project.ts";
-import { pagesOf } from "../../client/node-connection.ts";
-import { requireVm } from "../../client/read-vm-states.ts";
-import { defineCommand, flag } from "../../command.ts";
-import type { CommandContext } from "../../context.ts";
-import { exitCodes } from "../../failure.ts";
-import { allProjectsOption, nodeOptions } from "../../node-options.ts";
-import { createFilter, filterOptions } from "../../vm/vm-filter.ts";
-import { waitForVm } from "../../vm/wait-for-vm.ts";
-import { startLimit, VM_TIMEOUT_MS } from "../../wait.ts";
-import { followRelease } from "../group/follow-release.ts";
+import { pagesOf } from "../client/node-connection.ts";
+import { requireVm } from "../client/read-vm-states.ts";
+import { defineCommand, flag } from "../command.ts";
+import type { CommandContext } from "../context.ts";
+import { exitCodes } from "../failure.ts";
+import { allProjectsOption, nodeOptions } from "../node-options.ts";
+import { createFilter, filterOptions } from "../vm/vm-filter.ts";
+import { waitForVm } from "../vm/wait-for-vm.ts";
+import { startLimit, VM_TIMEOUT_MS } from "../wait.ts";
+import { followRelease } from "./group/follow-release.ts";
 
 export const vmRenewKernel = defineCommand({
   summary: "Boots the containers that run an older kernel or runtime than their nodes have.",
