@@ -17,7 +17,7 @@ import {
   type VmCalls,
 } from "#model/calls/observed-calls.ts";
 import type { CallTelemetry, EdgeSpan } from "#telemetry/guest-port.ts";
-import { claimSchema, type LossReason, type ReadCall, type Report } from "./messages.ts";
+import { contextSchema, type LossReason, type ReadCall, type Report } from "./messages.ts";
 import { claimOfCall, claimOfEdge, createClaimSender } from "./node/claims.ts";
 import { keepReading, type ReadingOptions, type ReadVm } from "./node/keep-reading.ts";
 
@@ -126,15 +126,15 @@ export function createCallReader(options: CallReaderOptions): CallReader {
   }
 
   function receiveClaims(from: string, claims: readonly CallClaim[]): void {
-    for (const claim of claims.slice(0, MAXIMUM_CLAIMS).flatMap((each) => claimSchema.safeParse(each).data ?? [])) {
+    for (const claim of claims.slice(0, MAXIMUM_CLAIMS)) {
       const parties = reading.partiesOf(claim.networkId);
       const client = parties?.memberAt(claim.clientAddress);
       const isOfProxy = parties?.view().neighbors.get(from)?.innerAddress === claim.clientAddress;
       const isOfSender = isOfProxy || client?.nodeId === from || client?.nextNodeId === from;
-      if (parties === undefined || !isOfSender) continue;
+      if (parties === undefined || !isOfSender || !isValid(claim)) continue;
       const members = parties.membersAt(claim.serverAddress, claim.serverPort);
       const vmIds = members.filter((member) => member.nodeId === nodeId).map(({ id }) => id);
-      if (vmIds.length > 0 && isRequestProtocol(claim.protocol)) reading.claim(vmIds, claim);
+      if (isRequestProtocol(claim.protocol)) reading.claim(vmIds, claim);
       else for (const vmId of vmIds) announceSlowCall(vmId, from, claim);
     }
   }
@@ -180,4 +180,10 @@ function spanOf({ member, parties }: ReadVm, call: ReadCall): CallSpan {
   const { peer, serverName: _serverName, ...facts } = call;
   const [clientAddress, serverAddress] = call.side === "client" ? [member.address, peer] : [peer, member.address];
   return { ...facts, ...parties.endsOf(member, call), clientAddress, serverAddress };
+}
+
+/** A node that only runs guests is not trusted. */
+function isValid({ traceId, spanId, startTimeMs, durationMs }: CallClaim): boolean {
+  const hasTimes = [startTimeMs, durationMs].every((time) => time >= 0 && time <= Number.MAX_SAFE_INTEGER);
+  return hasTimes && contextSchema.safeParse({ traceId, spanId, sampled: true }).success;
 }

@@ -34,34 +34,14 @@ export type LossReason = (typeof lossReasons)[number];
 
 export const MAXIMUM_REPORT_BYTES = 4 * 2 ** 20;
 const MAXIMUM_TEXT_LENGTH = 4_096;
-const MAXIMUM_WORD_LENGTH = 64;
 
 const text = z.string().check(z.maxLength(MAXIMUM_TEXT_LENGTH));
 const optionalText = z.optional(text);
-/** A larger time would not fit into the nanoseconds of OTLP. */
-const amount = z.number().check(z.nonnegative(), z.maximum(1e13));
+const amount = z.number().check(z.nonnegative());
 const count = z.int().check(z.nonnegative());
 const hex = (digits: number) => z.string().check(z.regex(new RegExp(`^(?!0+$)[0-9a-f]{${digits}}$`)));
 
-const contextSchema = z.object({ traceId: hex(32), spanId: hex(16), sampled: z.boolean() });
-
-const word = z.string().check(z.maxLength(MAXIMUM_WORD_LENGTH));
-
-/** The daemon checks the claims of other nodes before it passes them on, because a node that only runs guests is not trusted. */
-export const claimSchema = z.object({
-  traceId: hex(32),
-  spanId: hex(16),
-  networkId: word,
-  clientAddress: word,
-  clientPort: count,
-  serverAddress: word,
-  serverPort: count,
-  protocol: z.enum(callProtocols),
-  startTimeMs: amount,
-  durationMs: amount,
-  method: word,
-  status: word,
-});
+export const contextSchema = z.object({ traceId: hex(32), spanId: hex(16), sampled: z.boolean() });
 
 const facts = {
   side: z.enum(["server", "client"]),

@@ -14,7 +14,7 @@ import { type Answer, readRedisAnswer, readSqlAnswer } from "./read-answer.ts";
  * - `unavailable`: The server or the guest's agent does not answer now.
  * - `failed`: The client has printed something else.
  */
-export type Failure = "full" | "absent" | "refused" | "unavailable" | "failed";
+type Failure = "full" | "absent" | "refused" | "unavailable" | "failed";
 
 /** `timeMs` is the Unix time at which the answer began to arrive. */
 export type Result =

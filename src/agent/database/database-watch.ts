@@ -32,8 +32,8 @@ export type Connections = Pick<Answer, "used" | "limit" | "clients">;
 /** So often, a database with traffic says how full its connections are. */
 export const COUNT_INTERVAL_MS = 30_000;
 /** With this pause between two questions, every wait of five seconds meets one. */
-export const LEAST_PAUSE_MS = 2000;
-export const NEARLY_FULL_SHARE = 0.9;
+const LEAST_PAUSE_MS = 2000;
+const NEARLY_FULL_SHARE = 0.9;
 /** A question takes a connection, so it must not compete with the application for the last ones. */
 const SPARE_CONNECTIONS = 2;
 const UNAVAILABLE_BACKOFF = { initialMs: 4000, maximumMs: 60_000 };
@@ -51,6 +51,7 @@ export class DatabaseWatch {
   readonly #options: WatchOptions;
   #logins: readonly Login[];
   #wasRefused = false;
+  #workingLogin: Login | undefined;
   #failures = 0;
   #question: Promise<void> | undefined;
   /** These three are monotonic. */
@@ -101,7 +102,10 @@ export class DatabaseWatch {
       const result = await askDatabase(guest, { question, login }, clock, stopped);
       onResult(result.kind);
       const isUseless = result.kind === "failed" && this.#failures >= TOLERATED_FAILURES;
-      if (result.kind !== "absent" && result.kind !== "refused" && !isUseless) {
+      // The socket, or the whole program, is gone for a moment while the server restarts.
+      const leadsNowhere = result.kind === "absent" && login !== this.#workingLogin;
+      if (result.kind === "answered") this.#workingLogin = login;
+      if (!leadsNowhere && result.kind !== "refused" && !isUseless) {
         this.#pauseEndMs = clock.monotonicMs() + this.#take(result, askedTimeMs, wantsSessions);
         return;
       }

@@ -111,6 +111,16 @@ test("a server that refuses in another language is given up too, until the VM's 
   assert.equal(await node.countQuestions(1), 1);
 });
 
+test("a server that restarts is asked in the same way afterwards", async () => {
+  using node = openNode();
+  await node.notify();
+  Object.assign(node.reply, { output: "", errors: "connection to server on socket failed: No such file or directory" });
+  await node.countQuestions(60, () => 1000);
+  node.reply.output = CALM;
+  assert.notEqual(await node.countQuestions(70), 0);
+  assert.deepEqual(new Set(node.commands.map(({ argv }) => argv.at(-1))), new Set(["socket"]));
+});
+
 test("a database that is nearly full is asked rarely, and without traffic until it has room again", async () => {
   using node = openNode();
   node.reply.output = `connections 99 100\nclient ${WEB}:0 90 0 81\nclient ${WORKER}:0 9 9 0\n`;

@@ -2,7 +2,7 @@
 import { locksTables, type SeenSession, type Statement } from "#model/calls/held-locks.ts";
 import type { Answer, Client, Session } from "./read-answer.ts";
 
-export interface Endpoint {
+interface Endpoint {
   readonly address: string;
   readonly port: number;
 }
@@ -145,7 +145,7 @@ function sharesTable(waiting: Statement | undefined, other: Statement | undefine
   return waiting !== undefined && other !== undefined && namesIn(waiting).words.has(namesIn(other).table);
 }
 
-export function isClient(client: Client, { address, port }: Endpoint): boolean {
+function isClient(client: Client, { address, port }: Endpoint): boolean {
   if (client.kind === "remote") return client.port === port && client.address === address;
   return client.kind === "named" && client.port === port;
 }

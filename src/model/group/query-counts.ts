@@ -16,7 +16,7 @@ export interface StatementCounts {
  * - `data`: The database has refused a value, which may have come from the program or from its input.
  * - `none`: Working programs get this error too, or the database itself is in trouble.
  */
-export type Blame = "statement" | "data" | "none";
+type Blame = "statement" | "data" | "none";
 
 /** The evidence is stored with its group, so it has only a few short statements. */
 export const MAXIMUM_STATEMENT_LENGTH = 160;

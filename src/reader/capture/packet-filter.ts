@@ -28,7 +28,7 @@ export const STAGE_WINDOW_MS = 100;
 export const captureStages: readonly CaptureStage[] = [
   { afterBytes: 0, wholeBytes: 20 * KIBIBYTE, cutBytes: 20 * KIBIBYTE, longestBytes: 64 * KIBIBYTE },
   { afterBytes: 512 * KIBIBYTE, wholeBytes: 8 * KIBIBYTE, cutBytes: KIBIBYTE, longestBytes: 64 * KIBIBYTE },
-  { afterBytes: 1024 * KIBIBYTE, wholeBytes: 8 * KIBIBYTE, cutBytes: KIBIBYTE, longestBytes: 48 * KIBIBYTE },
+  { afterBytes: 1024 * KIBIBYTE, wholeBytes: 8 * KIBIBYTE, cutBytes: KIBIBYTE, longestBytes: 24 * KIBIBYTE },
 ];
 
 export const ETHERNET_BYTES = 14;

@@ -49,7 +49,7 @@ export const treeLimits = {
 } as const;
 /** After these, only slow and failed calls get a span, up to `MAXIMUM_CHILDREN`. */
 export const USUAL_CHILDREN = 100;
-export const MAXIMUM_CHILDREN = 128;
+const MAXIMUM_CHILDREN = 128;
 /** The edge hands its spans on every second. A guest claims a call only when its own request has ended. */
 export const claimWaitMs = { node: 4_000, guest: 30_000, outside: 0 } as const;
 /** A query goes on when the client of its request gives up, and it is the reason why the client did. */

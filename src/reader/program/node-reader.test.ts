@@ -4,7 +4,7 @@ import { resp } from "#test/support/calls/messages.ts";
 import { Line } from "#test/support/calls/tap.ts";
 import type { NetworkSettings, Report } from "../messages.ts";
 import { createNodeReader } from "./node-reader.ts";
-import { cpuShare, createCpuShares, createSpanShare, spanShare } from "./pace.ts";
+import { cpuShare, createCpuShares } from "./pace.ts";
 
 /** The frames of a `Line` have these addresses. */
 const [CLIENT, SERVER] = ["10.0.0.1", "10.0.0.2"];
@@ -92,20 +92,4 @@ test("a project whose traffic needs the whole processor gets its share, and othe
   }
   assert.ok(Math.abs(cpuMs - (100 * cpuShare.msPerSecond + cpuShare.burstMs)) <= 20, `it has used ${cpuMs} ms`);
   assert.equal(shares.waitMs("quiet"), 0);
-});
-
-test("a project whose requests are all sampled gets its share of spans, and still those of a failed request", () => {
-  const admits = createSpanShare();
-  const words = { operation: "GET", text: "GET /", summary: "GET /", peer: CLIENT, port: 80, clientPort: 40_000 };
-  const root = {
-    ...words,
-    side: "server",
-    protocol: "http",
-    outcome: "answered",
-    startTimeMs: 0,
-    endTimeMs: 1,
-  } as const;
-  const tree = { root, children: Array.from({ length: 99 }, () => root), omitted: 0 };
-  assert.equal(Array.from({ length: 1_000 }, () => admits(tree)).filter(Boolean).length, spanShare.burst / 100 + 1);
-  assert.ok(admits({ ...tree, root: { ...root, outcome: "failed" } }));
 });

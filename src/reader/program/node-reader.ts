@@ -15,8 +15,7 @@ import type { CallClaim } from "#model/calls/call-claim.ts";
 import { ETHERNET_BYTES } from "../capture/packet-filter.ts";
 import type { PacketListener } from "../capture/packet-ring.ts";
 import type { LossReason, NetworkSettings, Report, TapSettings } from "../messages.ts";
-import type { Request, Tree } from "./kept-requests.ts";
-import { createSpanShare } from "./pace.ts";
+import type { Request } from "./kept-requests.ts";
 import { RecentRoom } from "./recent-requests.ts";
 import { VmCalls } from "./vm-calls.ts";
 
@@ -60,7 +59,6 @@ type Budgets = Readonly<Record<keyof typeof readerMemoryBytes, MemoryBudget>>;
 interface Project {
   readonly budgets: Budgets;
   readonly losses: Map<LossReason, number>;
-  readonly admitsTree: (tree: Tree) => boolean;
 }
 
 interface Tap {
@@ -89,7 +87,6 @@ export function createNodeReader({ report, onError }: NodeReaderOptions): NodeRe
         const project = projects.getOrInsertComputed(settings.project, () => ({
           budgets: createBudgets((purpose) => new ProjectBudget(ofNode[purpose], readerMemoryBytes[purpose])),
           losses: new Map(),
-          admitsTree: createSpanShare(),
         }));
         const context = { project, range: settings.range, shapes, room, report, onError };
         networks.getOrInsertComputed(settings.id, () => new Network(context)).setTaps(settings.taps, nowMs);
@@ -207,12 +204,8 @@ class Network implements NetworkReader {
   }
 
   #open(settings: TapSettings): void {
-    const { range, shapes, room } = this.#context;
-    const { budgets, admitsTree } = this.project;
-    const report = (message: Report): void => {
-      if (message.kind === "tree" && !admitsTree(message)) this.#countLoss("spans");
-      else this.#context.report(message);
-    };
+    const { range, shapes, room, report } = this.#context;
+    const { budgets } = this.project;
     const recent = room.open<Request>(this.project);
     const calls = new VmCalls({
       ...settings,

@@ -103,16 +103,14 @@ function openPipeline(environment: InletEnvironment, source: GuestSource) {
   const application = isJob
     ? undefined
     : openApplicationCounter(environment.members, source, clock, counters.notCompared);
-  const newRate = () => createTokenBucket(BURST_SECONDS * bytesPerSecond, bytesPerSecond, () => clock.monotonicMs());
-  const rate = newRate();
+  const rate = createTokenBucket(BURST_SECONDS * bytesPerSecond, bytesPerSecond, () => clock.monotonicMs());
   const admitSeries = createSeriesLimit(environment.maximumSeries, () => clock.monotonicMs());
   const closed = new AbortController();
   const serviceName = (claimed: string) => serviceNameOf(withDefaultName(claimed, source), environment.resource);
   const attributes = { ...identity, "host.id": source.vmId, "host.name": source.vmName };
   const serviceVersion = group?.version.toString();
   const calls = environment.calls.open(source, {
-    // What the node reads by itself must not make it refuse what the guest sends.
-    rate: newRate(),
+    rate,
     admitSeries,
     resource: () => ({
       attributes: {

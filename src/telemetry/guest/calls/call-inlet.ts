@@ -35,7 +35,7 @@ export interface CallEnvironment {
   readonly tasks: Tasks;
 }
 
-/** The calls get these from the inlet of their machine. */
+/** The calls share these with all other telemetry of the machine. */
 export interface MachinePipeline {
   readonly resource: () => SpanResource;
   readonly rate: TokenBucket;
