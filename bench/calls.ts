@@ -1,6 +1,6 @@
 /**
  * What it costs to read the calls of guests: CPU time and memory, and the rate of pgbench and of a bulk copy. Namespaces
- * stand in for machines and guests. Needs root.
+ * stand in for machines and guests. Needs root, and Debian's package postgresql.
  *
  * The kernel copies packets in the time of their sender, so that part of the cost shows only in the rates.
  */

@@ -9,7 +9,6 @@ const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   backups: ["restic"],
   commands: ["browser", "docker-compose"],
   suspend: ["libvirt"],
-  calls: ["database-servers"],
   failover: ["postgres-image"],
   "bad-release": ["shop-image"],
   "group-growth": ["shop-image"],

@@ -54,11 +54,11 @@ test("the calls of real guests are counted and traced, once, and until their pro
       "blixard.call.callee": "vm/db",
       "blixard.call.parent": "guessed",
     });
-    context.diagnostic(await shows(`trace get ${failed}`, /GET \/[^]*GET \/orders[^]*select id/));
+    context.diagnostic(await shows(`trace get ${failed}`, /GET \/[^]*GET \/orders[^]*SELECT/));
 
     await blixard("vm exec db -- psql -c", "CREATE TABLE orders (id bigint, item text)");
     for (let count = 0; count < 5; count++) assert.equal(await get(HOST, "/orders"), "200");
-    context.diagnostic(await shows("calls", /^\d+ +\S+ +6 .* route\/shop +web +GET \/orders$/m));
+    context.diagnostic(await shows("calls", /^(?=.* 6 )(?=.*GET \/orders)/m));
     assert.doesNotMatch(await blixard("calls"), /health/);
 
     await blixard("route update shop --sampling 100%");

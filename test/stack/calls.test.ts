@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { get, type IncomingMessage } from "node:http";
 import { test } from "node:test";
 import { pageBlocks } from "#test/docs/opentelemetry-page.ts";
+import { hasData, queriesOf, readDashboards } from "#test/support/grafana-dashboards.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { Stack } from "./support/stack.ts";
 
@@ -28,6 +29,7 @@ test("a failed request that was not sampled is one trace in Jaeger across two no
     toml,
   });
   const { cluster, jaeger, prometheus } = stack;
+  const startSeconds = Date.now() / 1000;
   await cluster.run("image import demo");
   await cluster.run("network create shop");
   for (const [name, other] of [
@@ -63,5 +65,13 @@ test("a failed request that was not sampled is one trace in Jaeger across two no
   ]) {
     const { value } = await waitFor(series, async () => (await prometheus.query(series))[0]);
     assert.equal(value[1], "1", series);
+  }
+
+  const values = { __rate_interval: "1m", __range: "1h", project: "default", node: "blixard|blixard-2" };
+  const queries = (await readDashboards()).filter(({ uid }) => uid === "blixard-calls").flatMap(queriesOf);
+  for (const title of ["Requests", "Failed requests", "Endpoints by total time", "Outgoing HTTP"]) {
+    const own = queries.filter(({ panel }) => panel?.title === title);
+    assert.notEqual(own.length, 0, title);
+    for (const query of own) await waitFor(title, () => hasData(prometheus.url, query, { startSeconds, values }));
   }
 });

@@ -81,8 +81,6 @@ export function unregisteredOnPage(registry: Registry, page: string): string[] {
 /** Finds the span in the registry: by its attributes if its name varies, otherwise by its name. */
 export function registeredSpanOf(name: string, kind: SpanKind | undefined, attributes: Values): string {
   if ("blixard.certificate.order.step" in attributes) return "acme.step";
-  if ("blixard.call.phase" in attributes) return "vm.connection";
-  if (kind === "client" && "http.request.method" in attributes) return "http.client";
   if (kind === "server" && "rpc.system.name" in attributes) return "rpc.server";
   if (kind === "server" && "http.request.method" in attributes) return "http.server";
   if (kind === "client" && "rpc.system.name" in attributes) return "rpc.client";

@@ -109,9 +109,9 @@ export function buildWordpressImage(): Promise<string> {
   return build("wordpress", "wordpress,php-cli,php-mysql", {
     "/usr/share/wordpress/wp-config.php": WORDPRESS_SETTINGS,
     "/app/mu-plugins/pages.php": WORDPRESS_PLUGIN,
-    "/app/set-up.php": WORDPRESS_INSTALLATION,
+    "/app/install.php": WORDPRESS_INSTALLATION,
     "/app/php.ini": ["mysqlnd", "mysqli", "ctype"].map((name) => `extension=${name}`).join("\n"),
-    "/start": "set -e\nphp8.2 -c /app /app/set-up.php\nexec php8.2 -c /app -S 0.0.0.0:8000 -t /usr/share/wordpress",
+    "/start": "set -e\nphp8.2 -c /app /app/install.php\nexec php8.2 -c /app -S 0.0.0.0:8000 -t /usr/share/wordpress",
   });
 }
 
@@ -119,7 +119,7 @@ export function buildWordpressImage(): Promise<string> {
 const MARIADB_START = `set -e
 mkdir -p /run/mysqld
 set -- --no-defaults --user=root --datadir=/data --skip-name-resolve --innodb-log-file-size=8M
-[ -d /data/mysql ] || mariadb-install-db "$@" --skip-test-db --force
+[ -d /data/mysql ] || mariadb-install-db "$@" --skip-test-db
 echo "CREATE DATABASE IF NOT EXISTS shop;
 GRANT ALL ON shop.* TO shop IDENTIFIED BY '$MARIADB_PASSWORD';" >/tmp/init.sql
 exec mariadbd "$@" --init-file=/tmp/init.sql`;

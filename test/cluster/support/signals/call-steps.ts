@@ -1,7 +1,7 @@
 /** What the traffic of a guest causes. The guest of `db` plays both sides of each conversation, through a service. */
 import { type Bytes, bufferOf } from "#test/support/calls/tap.ts";
 import { h2, join, pg, resp } from "#test/support/calls/messages.ts";
-import { MAXIMUM_CHILDREN } from "#reader/program/kept-requests.ts";
+import { USUAL_CHILDREN } from "#reader/program/kept-requests.ts";
 import type { SignalScene, SignalStep } from "./signal-scene.ts";
 
 export const callSteps: readonly SignalStep[] = [makeCalls];
@@ -9,7 +9,7 @@ export const callSteps: readonly SignalStep[] = [makeCalls];
 const FIRST_PORT = 9000;
 const HTTP2 = { data: 0, headers: 1, settings: 4, endStream: 1, endHeaders: 4 };
 const GRPC = { "content-type": "application/grpc" };
-const MANY = MAXIMUM_CHILDREN + 1;
+const MANY = USUAL_CHILDREN + 1;
 
 /** Each has a question and its answer. The first one is open during all others, which so become its calls. */
 const conversations: readonly (readonly [Bytes, Bytes])[] = [
