@@ -120,7 +120,8 @@ const promises: Readonly<Record<string, (node: TestNode) => Promise<void>>> = {
     const script = `httpd -p 4318 && echo "listens [$OTEL_EXPORTER_OTLP_PROTOCOL]"; trap exit QUIT; ${IDLE}`;
     const vm = await ContainerVm.create(node, "jaeger", settings, script);
     await vm.awaitOutput(/^listens \[\]$/m);
-    await vm.stop();
+    // The node has no room for another stopped VM.
+    await node.json(["vm", "delete", "jaeger", "--force", "--wait"]);
   },
 
   async "loses no line of heavy output, not even the last ones"(node) {
