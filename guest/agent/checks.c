@@ -81,7 +81,8 @@ void check_readiness(struct kept *kept, plan_part part) {
   char path[PATH_MAX], **check = find_record(part, "ready-check"), **ports = find_record(part, "ports");
   bool has_new_data = sys(access, JOIN(path, program.folder, "/has-new-data"), F_OK) == 0;
   char **schedule = find_record(part, has_new_data ? "schedule-with-new-data" : "schedule"), **pauses = schedule + 3;
-  long patience_ms = number_at(schedule, 2), first_failure_ms = 0;
+  long patience_ms = number_at(schedule, 2) ?: LONG_MAX;
+  bool has_failed = false;
   for (long pause_ms = number_at(schedule, 0);;) {
     sleep_ms(pause_ms);
     pause_ms = LOOK_FOR_LISTENER_MS;
@@ -91,17 +92,18 @@ void check_readiness(struct kept *kept, plan_part part) {
     int code = check == NULL ? 0 : run_check(check + 1);
     if (code == 0) break;
     report_failure(kept, *check, code);
-    first_failure_ms = first_failure_ms ?: uptime_ms();
-    if (patience_ms != 0 && uptime_ms() - first_failure_ms >= patience_ms) {
+    has_failed = true;
+    long age_ms = uptime_ms() - kept->started_ms;
+    if (age_ms >= patience_ms) {
       say(*check, " is given up");
       guest->is_unchecked = true;
       break;
     }
-    while (pauses[2] != NULL && uptime_ms() - kept->started_ms >= number_at(pauses, 0)) pauses += 2;
-    pause_ms = number_at(pauses, 1);
+    while (pauses[2] != NULL && age_ms >= number_at(pauses, 0)) pauses += 2;
+    pause_ms = MINIMUM(number_at(pauses, 1), patience_ms - age_ms);
   }
   sys(unlink, path);
-  if (first_failure_ms != 0) sys(unlink, JOIN(path, settings.state, "/check-failure"));
+  if (has_failed) sys(unlink, JOIN(path, settings.state, "/check-failure"));
   kept->ready_ms = uptime_ms();
   enter_phase(kept, READY);
 }

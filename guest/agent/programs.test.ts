@@ -159,6 +159,15 @@ describe("the health check of an image", { concurrency: 2 }, () => {
     assert.equal(await outputOf(guest.link, "cat /checks"), "go\nreal\n");
   });
 
+  test("is given up on time, also if its next run would be much later", async () => {
+    const image = { healthCheck: { ...healthCheck, command: ["/bin/sh", "-c", "false"] } };
+    const plan = planOf({ main: [IDLE, { readyPatienceMs: 5000 }] }, { image });
+    const schedule = { delayMs: 0, listenerWaitMs: 0, phases: [{ untilMs: 0, pauseMs: 3_600_000 }] };
+    const programs = plan.programs.map((each) => ({ ...each, ready: { ...each.ready, schedule } }));
+    await using guest = await startNativeGuest({ ...plan, programs });
+    await guest.awaitLog(/the image's health check is given up/);
+  });
+
   test("is killed after its timeout, and given up after the VM's patience", async () => {
     const image = { healthCheck: { ...healthCheck, timeoutMs: 20, command: ["/bin/sh", "-c", IDLE] } };
     await using guest = await startNativeGuest(planOf({ main: [IDLE, { readyPatienceMs: 1000 }] }, { image }));

@@ -70,7 +70,7 @@ export interface ReadyPlan {
   readonly ports: readonly number[];
   readonly schedule: ReadySchedule;
   readonly scheduleWithNewData: ReadySchedule;
-  /** The program counts as ready when its check has failed for this long. 0: the check must pass. */
+  /** The program counts as ready if its check still fails this long after its start. 0: the check must pass. */
   readonly patienceMs: number;
 }
 
