@@ -24,6 +24,7 @@ export const BENCHMARKS: Readonly<Record<string, () => Promise<BenchmarkRow[]>>>
   "template-memory": async () => (await import("./template-memory.ts")).benchTemplateMemory(),
   "template-network": async () => (await import("./template-network.ts")).benchTemplateNetwork(),
   "image-layers": async () => (await import("./image-layers.ts")).benchImageLayers(),
+  "replace-program": async () => (await import("./replace-program.ts")).benchReplaceProgram(),
   "group-growth": async () => (await import("./group-growth.ts")).benchGroupGrowth(),
   "bad-release": async () => (await import("./bad-release.ts")).benchBadRelease(),
   "guest-commands": async () => (await import("./guest-commands.ts")).benchGuestCommands(),

@@ -174,6 +174,7 @@ export const SUITES: readonly Suite[] = [
     slots: Infinity,
     needs: ["mmdebstrap", "postgres-image", "site-images"],
   },
+  { ...CLUSTERS, files: filesIn("test/cluster", "shared-vm"), needs: ["mmdebstrap", "nginx-image"] },
   { ...CLUSTERS, files: ["test/cluster/**"] },
 
   { ...CI, files: filesIn("test/web", "real-guest", "other-sites"), needs: ["browser"] },

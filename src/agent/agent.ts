@@ -44,6 +44,7 @@ import { changeVmSnapshots } from "#disks/node/vm-snapshots.ts";
 import type { VmSupervisor } from "./vm/vm-supervisor.ts";
 import { createVmTelemetry } from "./vm/vm-telemetry.ts";
 import { diskLimitOf } from "#disks/rules/copy-limits.ts";
+import { createInnerVms } from "./vm/inner-vms.ts";
 
 export interface AgentOptions
   extends Pick<VmEnvironment, "openGuestEndpoint">, Pick<NodeLeaseOptions, "witnessBind" | "listNodes"> {
@@ -164,6 +165,7 @@ export function createAgent(options: AgentOptions): Agent {
     newInstanceId: options.newInstanceId,
     scrubIntervalMs: options.scrubIntervalMs ?? DEFAULT_SCRUB_INTERVAL_MS,
     launches,
+    innerVms: createInnerVms({ listVms: () => vms.list(), clock, tasks: telemetry.tasks, stopped: stopped.signal }),
     drive,
     vmTelemetry: createVmTelemetry(telemetry, nodeId),
   };
@@ -193,6 +195,7 @@ export function createAgent(options: AgentOptions): Agent {
     prepareForHostShutdown: ({ timeoutMs }) =>
       withDeadline(clock, timeoutMs, undefined, async (late) => {
         await succeeds(unlessAborted(Promise.all(vms.list().map((vm) => vm.prepareForHostShutdown(late))), late));
+        for (const { machine } of vms.list()) if (machine !== undefined) environment.innerVms.expectEnd(machine);
       }),
     async stop({ timeoutMs }) {
       stopped.abort(new BlixardError("SHUTTING_DOWN", "the node is stopping"));
@@ -389,7 +392,10 @@ function createVmAccess(
       const { hasSentTelemetry } = requireMachine(vmId).guest;
       const { copies, guestSignals } = requireVm(vmId);
       const reason = "a template was made from the VM";
-      const save = () => guestSignals.whileHalted(reason, telemetry.tracing.active(), () => runtime.save(vmId, signal));
+      const save = () =>
+        guestSignals.whileHalted(reason, telemetry.tracing.active(), () =>
+          environment.innerVms.without(requireMachine(vmId), signal, () => runtime.save(vmId, signal)),
+        );
       return Object.assign(await copies.without(reason, save), { hasSentTelemetry });
     },
   };

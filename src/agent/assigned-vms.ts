@@ -115,7 +115,9 @@ export function createAssignedVms(environment: VmEnvironment): AssignedVms {
     async recover() {
       const attributes = { "blixard.node.id": identity.nodeId };
       return tracing.span(nodeStartRecover, { attributes }, async (span) => {
-        for (const machine of await runtime.recover()) recovered.set(machine.vmId, machine);
+        const guests = await runtime.recover();
+        for (const machine of [...guests, ...(await environment.innerVms.recover(guests))])
+          recovered.set(machine.vmId, machine);
         for (const vmId of [...recovered.keys(), ...(await runtime.keptVmIds())]) kept.add(vmId);
         const running = [...recovered.values()].filter((machine) => machine.kind === "running").length;
         span.setAttributes({

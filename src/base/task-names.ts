@@ -36,6 +36,7 @@ export type TaskName =
   | "hypervisor"
   | "image_cleanup"
   | "image_copies"
+  | "inner_vm"
   | "kept_programs"
   | "key_checks"
   | "kvm"

@@ -25,6 +25,7 @@ import {
   readFrames,
   resultOf,
   type SerialFrame,
+  type OutputRules,
 } from "./protocol.ts";
 import type { GuardianState } from "./state-file.ts";
 import type { SecretValues } from "#model/secret/vm-secrets.ts";
@@ -41,8 +42,10 @@ export interface GuardianClient {
   limit(instanceId: string, limits: GroupLimits): Promise<void>;
   /** Confirms that the exit of this instance is stored, so that the guardian can forget it. */
   acknowledge(instanceId: string): Promise<void>;
-  /** Returns the secrets with which a guest was started. A guest that has ended has none. */
+  /** Returns the secrets with which a guest was started, or those of `setOutput`. A guest that has ended has none. */
   readSecrets(instanceId: string): Promise<SecretValues>;
+  /** Does nothing if the guest has ended. */
+  setOutput(instanceId: string, rules: OutputRules): Promise<void>;
   /** Resolves with the witnesses that do not answer. */
   setNodeLease(lease: NodeLease): Promise<readonly string[]>;
   endFenced(): Promise<void>;
@@ -119,6 +122,7 @@ export async function connectGuardian(options: GuardianClientOptions): Promise<G
     limit: (instanceId, limits) => request({ op: "limit", instanceId, limits }),
     acknowledge: (instanceId) => request({ op: "acknowledge", instanceId }),
     readSecrets: async (instanceId) => decodeSecrets(await request({ op: "read-secrets", instanceId })),
+    setOutput: (instanceId, rules) => request({ op: "set-output", instanceId, ...rules }),
     setNodeLease: (lease) => request({ op: "set-node-lease", lease }),
     endFenced: () => request({ op: "end-fenced" }),
     setLease: (instanceId, lease) => request({ op: "set-lease", instanceId, lease }),

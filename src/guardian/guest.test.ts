@@ -30,6 +30,7 @@ test("a guest that cannot start leaves no open files in the guardian", async (co
     },
     stateDir,
     hub,
+    lendHub: async () => hub,
     onStderr: () => undefined,
     log: () => undefined,
     tasks: strictTasks(),

@@ -21,9 +21,10 @@ import type { ControlGroup } from "./control-groups.ts";
 import { createGuestChannel, type GuestChannel } from "./guest-channel.ts";
 import { guestEnvironment } from "./orphan-sweep.ts";
 import type { OwnLog } from "./own-log.ts";
-import { decodeSecrets, type ExitReason, type GuestCommand, type GuestExit } from "./protocol.ts";
-import type { SerialHub } from "./serial-hub.ts";
+import { decodeSecrets, type ExitReason, type GuestCommand, type GuestExit, type OutputRules } from "./protocol.ts";
+import type { SerialHub, LendHub } from "./serial-hub.ts";
 import { maskChannelTail, maskConsole } from "./mask-output.ts";
+import { createDiversions } from "./divert-output.ts";
 
 export interface Guest {
   readonly identity: ProcessIdentity;
@@ -34,6 +35,7 @@ export interface Guest {
   readonly drained: Promise<void>;
   channel(name: string): GuestChannel | undefined;
   stderrTail(): string;
+  setOutput(rules: OutputRules): Promise<void>;
   /** Stops or continues the whole process, so no request to the hypervisor can undo it. */
   setFrozen(isFrozen: boolean): void;
   /** Ends the guest. The first reason is reported. A frozen guest is killed without a thaw. */
@@ -53,6 +55,7 @@ export interface StartGuestOptions {
   readonly group: ControlGroup | undefined;
   readonly stateDir: string;
   readonly hub: SerialHub;
+  readonly lendHub: LendHub;
   readonly tasks: Tasks;
   readonly clock: Clock;
   /** Called at most once a second. */
@@ -126,7 +129,8 @@ function superviseGuest(child: ChildHandle, output: ConsoleOutput, options: Star
   }
   if (child.stdin === undefined) throw new BlixardError("INTERNAL", "the guest's console does not accept input");
   const mask = new SecretMask(decodeSecrets(command.secrets ?? {}), command.hiddenWords);
-  const masked = mask.isEmpty ? output : { ...output, blocks: maskConsole(output.blocks, mask, options.clock) };
+  const diversions = createDiversions(options.lendHub, command.instanceId);
+  const masked = { ...output, blocks: diversions.filter(maskConsole(output.blocks, mask, options.clock)) };
   const tailOf = (channel: GuestChannel): string =>
     mask.isEmpty ? channel.tail() : maskChannelTail(channel.tail(), mask);
   const serial = hub.attachGuest(command.instanceId, masked, child.stdin);
@@ -183,6 +187,10 @@ function superviseGuest(child: ChildHandle, output: ConsoleOutput, options: Star
     drained: serial.drained,
     channel: (name) => channels.get(name),
     stderrTail: child.stderrTail,
+    setOutput(rules) {
+      mask.add(decodeSecrets(rules.secrets ?? {}), rules.hiddenWords);
+      return diversions.set(rules.diversions);
+    },
     setFrozen,
     end,
   };

@@ -13,7 +13,15 @@ import type { Fence } from "./fence.ts";
 import { type Guest, startGuest, type StartGuestOptions, type StopTimeouts } from "./guest.ts";
 import type { GuestChannel } from "./guest-channel.ts";
 import { type GuestRecord, removeRecord, writeRecord } from "./guest-records.ts";
-import type { EncodedSecrets, ExitReason, GroupLimits, GroupSupport, GuestCommand, GuestReport } from "./protocol.ts";
+import type {
+  EncodedSecrets,
+  ExitReason,
+  GroupLimits,
+  GroupSupport,
+  GuestCommand,
+  GuestReport,
+  OutputRules,
+} from "./protocol.ts";
 import type { LendHub } from "./serial-hub.ts";
 
 export interface Guests {
@@ -35,6 +43,7 @@ export interface Guests {
   endAll(reason: ExitReason, timeouts: StopTimeouts): Promise<void>;
   acknowledge(instanceId: string): Promise<void>;
   secretsOf(instanceId: string): EncodedSecrets;
+  setOutput(instanceId: string, rules: OutputRules): Promise<void>;
   channel(instanceId: string, name: string): GuestChannel | undefined;
 }
 
@@ -174,6 +183,12 @@ export function createGuests(options: GuestsOptions): Guests {
       await removeRecord(stateDir, instanceId);
     },
     secretsOf: (instanceId) => entries.get(instanceId)?.secrets ?? {},
+    async setOutput(instanceId, rules) {
+      const entry = entries.get(instanceId);
+      if (entry?.guest === undefined) return;
+      entry.secrets = rules.secrets;
+      await entry.guest.setOutput(rules);
+    },
     channel: (instanceId, name) => entries.get(instanceId)?.guest?.channel(name),
   };
 }

@@ -79,3 +79,14 @@ test("values are hidden across the steps of a large request", () => {
   while (step.done !== true) step = steps.next();
   assert.equal(String(step.value), `${"*".repeat(500)} `.repeat(1000));
 });
+
+test("a secret that a running guest gets is hidden from then on, and the earlier ones stay so", async () => {
+  const growing = new SecretMask();
+  const guest = new PassThrough();
+  const output = maskConsole(guest, growing, clock);
+  guest.write("first-key\n");
+  assert.equal(String((await output.next()).value), "first-key\n");
+  for (const value of ["first-key", "second-key"]) growing.add({ KEY: Buffer.from(value) });
+  guest.end("first-key second-key\n");
+  assert.equal(await text(output), "********* **********\n");
+});

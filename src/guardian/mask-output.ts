@@ -26,6 +26,11 @@ export async function* maskConsole(
     }
     const { done, value: block } = await next;
     if (done === true) break;
+    // A mask only grows, so nothing waits while it is empty.
+    if (mask.isEmpty) {
+      yield block;
+      continue;
+    }
     const unsent = waiting + block.length;
     recent = Buffer.concat([recent.subarray(-2 * LONGEST_PIECE_BYTES), block]);
     waiting = Math.min(unsent, mask.unfinishedBytes(recent));

@@ -4,12 +4,21 @@ import { BlixardError } from "#base/errors.ts";
 import type { GuestLease, NodeLease, WitnessedNode } from "#model/cluster/guest-lease.ts";
 import type { Jail } from "#process/spawn.ts";
 import { isObject, type JsonObject, matchObject } from "./json-object.ts";
-import { exitReasons, type GroupLimits, type GuardianRequest, type GuestCommand, type PowerOff } from "./protocol.ts";
+import {
+  exitReasons,
+  type GroupLimits,
+  type GuardianRequest,
+  type GuestCommand,
+  type PowerOff,
+  type Diversion,
+  type OutputRules,
+} from "./protocol.ts";
 
 const ID = /^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$/;
 const CHANNEL_NAME = /^[a-z][a-z0-9.-]{0,63}$/;
 const MAXIMUM_ARGUMENTS = 512;
 const LEAST_LOG_BYTES = 1024;
+const MAXIMUM_DIVERSIONS = 32;
 const MAXIMUM_CHANNELS = 8;
 const MAXIMUM_RECORDS = 8_192;
 const MAXIMUM_FILES = 16;
@@ -55,6 +64,16 @@ function parseOperation(value: JsonObject): GuardianRequest {
     case "open-renewals":
     case "read-secrets":
       return { op: value["op"], instanceId: asId(value["instanceId"], "instanceId") };
+    case "set-output":
+      return {
+        op: "set-output",
+        instanceId: asId(value["instanceId"], "instanceId"),
+        ...parseHidden(value),
+        diversions: asList(value["diversions"], "diversions", MAXIMUM_DIVERSIONS).map((item) => {
+          const diversion = asObject(item, "diversions");
+          return { ...parseLog(diversion), program: asId(diversion["program"], "program") };
+        }),
+      };
     case "set-node-lease":
       return { op: "set-node-lease", lease: parseNodeLease(asObject(value["lease"], "lease")) };
     case "set-lease":
@@ -104,28 +123,40 @@ function parseGuestCommand(value: JsonObject): GuestCommand {
   const channels = asList(value["channels"], "channels", MAXIMUM_CHANNELS).map((name) => asText(name, "channels"));
   if (!channels.every((name) => CHANNEL_NAME.test(name))) throw invalid("channels have plain names");
   return {
-    vmId: asId(value["vmId"], "vmId"),
+    ...parseLog(value),
     instanceId: asId(value["instanceId"], "instanceId"),
     argv: asCommand(value["argv"], "argv"),
     workingDir: asAbsolutePath(value["workingDir"], "workingDir"),
     jail: value["jail"] === undefined ? undefined : parseJail(asObject(value["jail"], "jail")),
-    logDir: asAbsolutePath(value["logDir"], "logDir"),
-    ...(value["logBytes"] !== undefined && {
-      logBytes: Math.max(LEAST_LOG_BYTES, asNumber(value["logBytes"], "logBytes")),
-    }),
     channels,
     powerOff: value["powerOff"] === undefined ? undefined : parsePowerOff(asObject(value["powerOff"], "powerOff")),
     files: asList(value["files"], "files", MAXIMUM_FILES).map((path) => asAbsolutePath(path, "files")),
     fenced: value["fenced"] === true,
     ...(value["lease"] !== undefined && { lease: parseLease(value["lease"]) }),
     limits: value["limits"] === undefined ? undefined : parseLimits(value["limits"]),
+    ...parseHidden(value),
+    metadata,
+  };
+}
+
+function parseLog(value: JsonObject): Omit<Diversion, "program"> {
+  return {
+    vmId: asId(value["vmId"], "vmId"),
+    logDir: asAbsolutePath(value["logDir"], "logDir"),
+    ...(value["logBytes"] !== undefined && {
+      logBytes: Math.max(LEAST_LOG_BYTES, asNumber(value["logBytes"], "logBytes")),
+    }),
+  };
+}
+
+function parseHidden(value: JsonObject): Omit<OutputRules, "diversions"> {
+  return {
     ...(value["secrets"] !== undefined && { secrets: asTexts(asObject(value["secrets"], "secrets"), "secrets") }),
     ...(value["hiddenWords"] !== undefined && {
       hiddenWords: asList(value["hiddenWords"], "hiddenWords", MAXIMUM_WORDS_BYTES).map((word) =>
         asText(word, "hiddenWords"),
       ),
     }),
-    metadata,
   };
 }
 

@@ -115,6 +115,7 @@ export type GuardianRequest =
   | { readonly op: "limit"; readonly instanceId: string; readonly limits: GroupLimits }
   | { readonly op: "acknowledge"; readonly instanceId: string }
   | { readonly op: "read-secrets"; readonly instanceId: string }
+  | ({ readonly op: "set-output"; readonly instanceId: string } & OutputRules)
   | { readonly op: "set-node-lease"; readonly lease: NodeLease }
   | { readonly op: "set-lease"; readonly instanceId: string; readonly lease: GuestLease }
   | { readonly op: "thaw"; readonly instanceId: string; readonly askedUptimeMs: number }
@@ -132,6 +133,16 @@ export type GuardianRequest =
     }
   /** Refused while guests run, unless `force` is set. */
   | { readonly op: "shutdown"; readonly force: boolean };
+
+/** A running guest gets other programs. The secrets replace those that the guardian keeps, but all stay hidden. */
+export interface OutputRules extends Pick<GuestCommand, "secrets" | "hiddenWords"> {
+  readonly diversions: readonly Diversion[];
+}
+
+/** The lines of this program go to the log of another VM. */
+export interface Diversion extends Pick<GuestCommand, "vmId" | "logDir" | "logBytes"> {
+  readonly program: string;
+}
 
 /** OTLP log records for the log of a running guest. */
 export interface LogRecords {

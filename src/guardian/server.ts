@@ -219,6 +219,8 @@ async function perform(request: Exclude<GuardianRequest, { op: `open-${string}` 
       return guests.acknowledge(request.instanceId);
     case "read-secrets":
       return guests.secretsOf(request.instanceId);
+    case "set-output":
+      return guests.setOutput(request.instanceId, request);
     case "write-records": {
       using lease = new DisposableStack();
       return await (await options.lendHub(request, lease)).writeRecords(request.records);

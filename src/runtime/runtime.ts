@@ -25,8 +25,6 @@ import type {
   KeptVm,
   ReadinessSource,
   RuntimeDriver,
-  VmOwner,
-  VmSpec,
   VmDescription,
   SnapshotEvent,
 } from "#model/vm/vm.ts";
@@ -36,9 +34,9 @@ import type { GuestChannel } from "./guest-channel.ts";
 import type { LogFiles } from "./log-files.ts";
 import type { ConnectChannel, CopyRoute } from "./other-hosts.ts";
 import type { Volumes } from "#disks/protocol/volumes.ts";
-import type { SecretValues } from "#model/secret/vm-secrets.ts";
 import type { DiskLimits } from "#disks/rules/copy-limits.ts";
 import type { GuestRuntime } from "#model/image/runtime-version.ts";
+import type { MachinePrograms, ProgramRequest } from "./machine-programs.ts";
 
 export interface RuntimeCapabilities {
   readonly driver: RuntimeDriver;
@@ -61,32 +59,17 @@ export interface RuntimeCapabilities {
   readonly machineType: string;
 }
 
-export interface LaunchRequest extends ClusterAddressBits {
-  readonly vmId: string;
-  readonly project: string;
-  readonly vmName: string;
+export interface LaunchRequest extends ClusterAddressBits, Omit<ProgramRequest, "runs"> {
   /** New for every launch. Identifies this run of the guest. */
   readonly instanceId: string;
-  readonly spec: VmSpec;
-  /** It decides with the spec which lease the guest gets. */
-  readonly owner?: VmOwner | undefined;
-  readonly image: MaterializedImage;
-  /** The values of `spec.secrets`, if there are any. The guest gets them before it is ready. */
-  readonly secrets?: SecretValues | undefined;
   /** A guest boots with this processor if its spec names none. Default: the best of this host. */
   readonly commonCpu?: string | undefined;
   /** Passed to the guest (fw_cfg), as the parent of its boot spans. */
   readonly trace: TraceContext | undefined;
-  /** Its programs are told to export their metrics every 10 s, because releases are judged by them. */
-  readonly hasFrequentMetrics?: boolean;
-  /** The guest does not give up its ready commands. */
-  readonly mustPassCheck?: boolean | undefined;
   /** Boots a suspended guest instead of continuing it. */
   readonly forgetsMemory: boolean;
   /** A guest of this VM has run here. If a persistent disk is missing, the launch fails instead of creating a new one. */
   readonly hasDisks: boolean;
-  /** A root disk from before this time is replaced, if it does not fit the spec. */
-  readonly rootResetTimeMs?: number | undefined;
   /** Provides the image of a root disk that is replaced. It resolves with undefined if that disk has no volumes. */
   readonly findFormerImage?: ((former: VmDescription) => Promise<MaterializedImage | undefined>) | undefined;
   /** Every start begins with the image's root disk, or continues the template again, whatever kind of image it is. */
@@ -280,6 +263,8 @@ export interface Machine {
   readonly migration: MachineMigration;
   readonly diskCopy: MachineDiskCopy;
   readonly guest: GuestChannel;
+  /** Absent: the guest runs other programs only after a boot. */
+  readonly programs?: MachinePrograms | undefined;
   /** Only a guest that was launched with `holdsNetwork` has it. Idempotent. It has no effect after the exit. */
   readonly connectNetwork?: (() => Promise<void>) | undefined;
   /** The last time that its lease ended. A frozen guest neither runs nor answers, and is killed without a thaw. */

@@ -29,6 +29,7 @@ import { ageText, changeText, secondText, shortDuration, timestampMs, timestampT
 import { keptDataText } from "./trash-texts.ts";
 import { programFieldNames, programFields, type VmProgram } from "#model/vm/vm-programs.ts";
 import { kernelProperties } from "./kernel-texts.ts";
+import { describeProgramChange } from "#model/vm/program-restart.ts";
 
 /** `running` */
 export function stateName(state: VmState | undefined): string {
@@ -131,6 +132,13 @@ function livenessText({ status }: Vm): string {
   return state === "starting" ? `has not passed yet: ${message}` : state;
 }
 
+function programRestartText({ status, programsWaiting }: Vm): string {
+  if (status?.programRestart === undefined || ![status.programRestart.message, ""].includes(programsWaiting))
+    return programsWaiting;
+  const { message, time, holdsRequests } = status.programRestart;
+  return `${message}${holdsRequests ? ", and requests wait" : ""} (since ${timestampText(time)}, without a boot)`;
+}
+
 /** It begins with the ID that the trash accepts. */
 export function olderDisksText(set: DiskSet): string {
   return `${set.id}: ${keptDataText({ ...set, nodeIds: [set.nodeId] })}`;
@@ -162,6 +170,8 @@ export function vmProperties(vm: Vm, nowMs: number, settings: readonly Property[
     ["Address", vm.address],
     ["Checks", checksText(vm)],
     ["Liveness", livenessText(vm)],
+    ["Stopped programs", vm.stoppedPrograms.join(" ")],
+    ["Program restart", programRestartText(vm)],
     ["Ports", portsText(portsOf(vm))],
     ["Ports answer", portPlacesText(vm)],
     ["Moved", moveText(vm)],
@@ -215,6 +225,10 @@ export function pendingText({ name: vm, project, pending }: Vm): string {
   const changes = vmFieldEntries
     .filter(([name]) => pending.fields.includes(requestFieldName(name)))
     .map(([name, { title }]) => [title, vmFieldText(name, spec)].filter(Boolean).join(": "));
+  if (pending.programs !== undefined) {
+    const command = withCommandsIn(project, `\`blixard vm restart ${vm} --changed\``);
+    return `${changes.join("; ")} (${command} ${describeProgramChange(pending.programs, "present")}, without a boot)`;
+  }
   const when = pending.needsStop ? "a stop and a start" : withCommandsIn(project, `\`blixard vm restart ${vm}\``);
   return `${changes.join("; ")} (after ${when}${pending.newRootDisk ? ", with a new root disk" : ""})`;
 }

@@ -13,6 +13,7 @@ export const savedMachineMapping = mapModel<SavedMachine>().to(SavedMachineSchem
   cpuVendor: omitEmpty(),
   cpuFeatures: omitEmpty(),
   diskSlots: omitEmpty(),
+  imageSlots: omitEmpty(),
   baggage: { property: "hasBaggage" },
   devices: required(),
 });

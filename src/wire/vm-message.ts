@@ -1,6 +1,7 @@
 /** Converts a VM to the API's message. */
 import { create } from "@bufbuild/protobuf";
 import {
+  ProgramChangeSchema,
   type Vm as VmMessage,
   VmDiskCopySchema,
   VmMigrationSchema,
@@ -28,11 +29,14 @@ import { vmStatusToMessage } from "./vm-status-codec.ts";
 import { mapModel } from "./mapping.ts";
 import { diskSetMapping } from "./disk-set-codec.ts";
 import type { OlderKernel } from "#model/image/runtime-version.ts";
+import { changeWithStart, hasSeveralPrograms, whyBoot } from "#model/vm/program-changes.ts";
+import { type ProgramChange, stoppedProgramsOf, whyProgramsAreNotReady } from "#model/vm/program-restart.ts";
 
 /** Baggage belongs to its caller and is not shown to others. */
 const trace = { toWire: (context: TraceContext) => traceCodec.toWire({ ...context, baggage: "" }) };
 
 const operationToMessage = mapModel<VmOperation>().oneWayTo(VmOperationSchema, { trace });
+const programChangeToMessage = mapModel<ProgramChange>().oneWayTo(ProgramChangeSchema);
 const changeToMessage = mapModel<VmOperation>().oneWayTo(ChangeSchema, { trace });
 const moveToMessage = mapModel<VmMove>().oneWayTo(VmMoveSchema, { trace });
 const migrationToMessage = mapModel<VmMigration>().oneWayTo(VmMigrationSchema, { trace });
@@ -90,6 +94,9 @@ export function listedVmToMessage(vm: ShownVm): VmMessage {
     pending: pendingToMessage(vm),
     release: intent.release && releaseToMessage(intent.release),
     volumesSettled: areVolumesSettled(vm),
+    programsWaiting: whyProgramsAreNotReady(vm) ?? "",
+    acceptsPrograms: vm.status.acceptsPlans === true,
+    stoppedPrograms: [...stoppedProgramsOf(intent)],
   });
 }
 
@@ -102,14 +109,17 @@ function metadataOf(intent: VmIntent): Metadata {
   return create(MetadataSchema, { id, name, project, generation, labels: spec.labels, created, updated, appliedFrom });
 }
 
-function pendingToMessage({ intent, placement }: Vm) {
+function pendingToMessage(vm: Vm) {
+  const { intent, placement } = vm;
   const { pending } = intent;
+  const staysUp = pending !== undefined && hasSeveralPrograms(intent, pending) && whyBoot(vm, pending) === undefined;
   return (
     pending && {
       spec: vmSpecToReply(pending.spec),
       fields: differingSettings(intent, pending).map(requestFieldName),
       newRootDisk: findRootChange(intent, pending) !== undefined,
       needsStop: needsStop({ intent, placement }),
+      programs: staysUp ? programChangeToMessage(changeWithStart(intent, pending)) : undefined,
     }
   );
 }
@@ -141,6 +151,8 @@ export function estimateVmBytes({ intent, placement, status }: Vm): number {
   bytes += 3 * (status.message.length + (status.lastExit?.detail.length ?? 0));
   if (status.machine !== undefined) bytes += 32 + status.machine.cpu.length;
   for (const warning of warningsOf({ intent, placement, status })) bytes += 4 + 3 * warning.length;
+  const ofPrograms = [status.programRestart, intent.programControl, ...intent.operations.map((each) => each.programs)];
+  for (const part of ofPrograms) bytes += part === undefined ? 0 : JSON.stringify(part).length;
   if (spec.lifetimeMs > 0) bytes += 16;
   if (intent.release !== undefined) bytes += 40 + 3 * intent.release.reason.length;
   bytes += 3 * (placement?.migration?.failure.length ?? 0);

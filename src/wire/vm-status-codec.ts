@@ -1,6 +1,7 @@
 /** Maps a VM's status to its record, and to the part of it that the API shows. */
 import {
   GuestMachineSchema,
+  ProgramRestartSchema,
   VmCheckSchema,
   VmExitSchema,
   VmLivenessSchema,
@@ -36,6 +37,7 @@ import { omitEmpty, oneOf, orElse, orUndefined, required, unchanged } from "./fi
 import { mapModel } from "./mapping.ts";
 import { publishedPortMapping } from "./vm-network-codec.ts";
 import { vmSpecCodec } from "./vm-spec-codec.ts";
+import { type ProgramRestart, programRestartStates } from "#model/vm/program-restart.ts";
 
 /** A node's reports are ordered by the run of its daemon, then by their number. */
 export interface ReportOrder {
@@ -73,6 +75,9 @@ const keptVmMapping = mapModel<KeptVm>().to(KeptVmRecordSchema, {
 });
 
 const publicRules = {
+  programRestart: mapModel<ProgramRestart>().to(ProgramRestartSchema, {
+    state: orElse(oneOf(programRestartStates), "starting"),
+  }),
   liveness: mapModel<VmLiveness>().to(VmLivenessSchema, {
     state: orElse(oneOf(livenessStates), "excused"),
     changeTime: omitEmpty(),

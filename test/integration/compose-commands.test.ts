@@ -142,7 +142,8 @@ test("exec and run end with the code of the command, and run leaves no VM, also 
   assert.equal(await shop.running(), "db");
   await shop.expect(9, "exec -T db exit 9");
   assert.match(await shop.run("exec -e IMAGE -e UNSET -e A=1 db env"), /^IMAGE=.+\nA=1\n$/m);
-  assert.match((await shop.expect(4, "run --entrypoint exit db 4")).errors, /runs beside the program of "db"/);
+  await shop.expect(4, "run --entrypoint exit db 4");
+  assert.match(await shop.refusal("run -p 5432 --entrypoint true db"), /cannot have ports or names of its own/);
 
   const { io, ended } = shop.begin("run --no-deps --name tasks-run-long --entrypoint sleep web 600");
   const expireTime = await waitFor(
@@ -155,7 +156,9 @@ test("exec and run end with the code of the command, and run leaves no VM, also 
   await waitFor("the end of the VMs", async () => (await oneOffs()).length === 0);
 
   await writeFile(shop.file, SHOP.replace("volumes: [data", "user: other, volumes: [data"));
-  assert.match(await shop.refusal("run --entrypoint true db"), /differ from the files.*compose down db/s);
+  await shop.run("run --entrypoint true db");
+  await shop.run("stop db");
+  assert.match(await shop.refusal("run --entrypoint true db"), /it is stopped.*compose down/s);
   await shop.run("down db");
   await shop.run("run --entrypoint true db");
   // Its VM has the network and the volume, as after a command that was killed.
@@ -165,12 +168,13 @@ test("exec and run end with the code of the command, and run leaves no VM, also 
   assert.notEqual(await left.ended, 0);
 });
 
-test("services that share a VM are addressed by their names, and stop only together", async () => {
+test("services that share a VM are addressed by their names, and stop and restart one by one", async () => {
   const shop = await openFolder(
     "shared",
     `services:
   web: { image: $IMAGE, ports: ["127.0.0.1:18080:80"], volumes: [media:/media] }
   worker: { image: $IMAGE, volumes: [media:/media] }
+  idle: { image: $IMAGE, volumes: [media:/media], scale: 0 }
 volumes: { media: }
 `,
   );
@@ -179,13 +183,27 @@ volumes: { media: }
   await waitFor(
     "the end of the apply",
     async () =>
-      (await shop.run("ps --format {{.Health}}")) === "healthy\nhealthy\n" && /web +\| simulated/.test(io.output),
+      (await shop.run("ps --format {{.Health}} web worker")) === "healthy\nhealthy\n" &&
+      /web +\| simulated/.test(io.output),
   );
   assert.equal(await shop.run("port web 80"), "127.0.0.1:18080\n");
   assert.match(await shop.refusal("port worker 80"), /does not publish the port 80\/tcp/);
-  assert.match(await shop.refusal("restart worker"), /run in one VM.*compose restart worker web/s);
+  const readGuest = async () =>
+    (await node.json<{ vm: { status: { startTime: string } } }>(["vm", "get", "shared-web"])).vm.status.startTime;
+  const guest = await readGuest();
+  assert.match((await shop.expect(0, "restart worker")).errors, /^Service worker is restarted\.$/m);
+  await shop.run("stop web idle");
+  assert.equal(await shop.running(), "worker");
+  await shop.run("run --entrypoint true web");
+  await shop.run("start web");
+  assert.deepEqual([await shop.running(), await readGuest()], ["web worker", guest]);
   io.interrupt();
   assert.equal(await ended, 130);
   assert.equal(await shop.running(), "");
+  await shop.run("start worker");
+  assert.equal(await shop.running(), "worker");
+  await shop.run("stop worker");
+  await shop.run("up -d");
+  assert.equal(await shop.running(), "web worker");
   await shop.run("down -v");
 });

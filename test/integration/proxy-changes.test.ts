@@ -82,6 +82,32 @@ describe("a change of the proxy", { skip: skipWithoutRoot() }, () => {
     assert.deepEqual([failures, scene.newest().id, await scene.problems()], [[], id, ""]);
   });
 
+  test("holds requests and connections while the only VM of a service restarts a program", async () => {
+    await using scene = await startSites();
+    const { id } = scene.newest();
+    using clients = startClients(scene);
+    let vm = scene.web;
+    for (let round = 0; round < 3; round++) {
+      const old = vm;
+      const member = scene.members.get(old.name) ?? assert.fail();
+      scene.members.set(old.name, { ...member, serviceIds: [], awaitingServiceIds: member.serviceIds });
+      await scene.apply();
+      await waitFor("its last request", async () => (await scene.proxy.usesOf("shop", old.address)).inProgress === 0);
+      old.kill();
+      const held = [get("http://web.test"), get("http://any:9000")];
+      assert.equal(await get("http://blog.test"), "blog");
+      if (round === 1) await scene.restart();
+      scene.members.delete(old.name);
+      vm = await scene.addVm(`web-${round}`, "web");
+      await scene.apply();
+      assert.deepEqual(await Promise.all(held), [vm.name, vm.name]);
+    }
+    assert.deepEqual([(await clients.stop()).failures, scene.newest().id], [[], id]);
+    scene.members.delete(vm.name);
+    await scene.apply();
+    assert.equal((await send("http://web.test")).status, 503);
+  });
+
   test("loses no request if a published port becomes a route, and returns", async () => {
     await using scene = await createProxyScene();
     scene.setService("web", { hostPort: HTTP_PORT });

@@ -29,6 +29,7 @@ import {
   programImagesOf,
   type ImageManifest,
   imageOfVm,
+  rootVersionOf,
   type MaterializedImage,
 } from "#model/image/image.ts";
 import { diskBytesOfImage } from "#model/image/vm-from-image.ts";
@@ -121,8 +122,10 @@ async function backUp(environment: TransferEnvironment, work: Work, transfer: Tr
   const assignment = requireAssignment(environment, transfer.vmId);
   const { vmId, vmName, project } = assignment;
   const { manifest, image } = await provideImage(environment, assignment, call.signal);
-  if (manifest.digest !== transfer.imageDigest) throw hasNewImage(assignment);
-  const others = await provideVersions(environment, programImagesOf(project, transfer.settings?.spec), call.signal);
+  if (assignment.imageDigest !== transfer.imageDigest) throw hasNewImage(assignment);
+  const main = assignment.rootImage && { name: imageOfVm(assignment), digest: assignment.imageDigest };
+  const versions = [...programImagesOf(project, transfer.settings?.spec), ...(main ? [main] : [])];
+  const others = await provideVersions(environment, versions, call.signal);
   const archives = await provideVersions(environment, fileArchivesOf(project, transfer.settings?.spec), call.signal);
   await refuseDamagedCopy(environment, assignment);
   const tracking = { series: job.targetId, backupId: job.backupId };
@@ -139,6 +142,7 @@ async function backUp(environment: TransferEnvironment, work: Work, transfer: Tr
     ...transfer.settings,
     image: describeImage(manifest),
     programImages: others.flatMap((other) => describeImage(other.manifest) ?? []),
+    mainImageDigest: main?.digest ?? "",
   };
   const request = {
     description: { ...identify(job, transfer), clusterId, project, vmId, vmName, timeMs, guest },
@@ -380,7 +384,8 @@ function requireAssignment({ findVm, nodeId }: TransferEnvironment, vmId: string
 
 /** The image that the disks on this node were made from. */
 async function provideImage(environment: TransferEnvironment, assignment: VmAssignment, signal: AbortSignal) {
-  const manifest = await environment.resolveImage(imageOfVm(assignment), assignment.imageDigest);
+  const { name, digest } = rootVersionOf(assignment);
+  const manifest = await environment.resolveImage(name, digest);
   const { imageDigest = manifest.digest } = (await environment.runtime.describe(assignment.vmId))?.description ?? {};
   if (imageDigest !== manifest.digest) throw hasNewImage(assignment);
   return { manifest, image: await environment.images.materialize(manifest, signal) };

@@ -29,7 +29,7 @@ import { ruleKind, ruleOf } from "#kinds/declared/network/rule.ts";
 import { serviceKind, serviceOf } from "#kinds/declared/network/service.ts";
 import type { ClusterAddresses } from "#model/network/egress.ts";
 import type { NetworkMember, NetworkPeer, NetworkRoute, NetworkService } from "#model/network/network.ts";
-import { isLastResort, type ReportedHealth, serves } from "#model/network/service-members.ts";
+import { isAwaited, isLastResort, type ReportedHealth, serves } from "#model/network/service-members.ts";
 import { qualifiedName } from "#model/project.ts";
 import type { VmCheck } from "#model/vm/vm.ts";
 import type { Changed, MemberUses, NetworkChange, NetworkPlane } from "#network/network-plane.ts";
@@ -98,6 +98,7 @@ export function createNodeNetworks({ nodeId, plane, objects, clock, askPeer }: N
     return {
       ...message,
       isReady: health.isReady && message.staysUp,
+      isHeld: message.isHeld && !health.isReady && !health.hasEnded,
       hasEnded: health.hasEnded,
       passingServiceIds: [...health.passingServiceIds],
       failingServiceIds: [...health.failingServiceIds],
@@ -244,6 +245,9 @@ function toMember(
     epoch: Number(message.epoch),
     nextNodeId: message.nextNodeId || undefined,
     serviceIds: services.filter((service) => serves(service, message, served)).map((service) => service.id),
+    ...(message.isHeld && {
+      awaitingServiceIds: services.filter((each) => isAwaited(each, message)).map(({ id }) => id),
+    }),
   };
 }
 

@@ -124,6 +124,9 @@ function play(goal: VmGoal, world: World): boolean {
     case "drop_arrival":
     case "continue":
       return assert.fail("no other node has a part in it");
+    case "restart_programs":
+    case "check_programs":
+      return assert.fail("it has one program");
     case "follow_volumes":
     case "await_volume":
       return assert.fail("it has no volumes");

@@ -7,6 +7,7 @@
  *       └───────(machine gone)┴──────stop─────────┴──────────────────────┘
  *   no machine ──remove──► removed        (the VM is deleted, or moved to another node)
  *
+ *   ready ──restart_programs──► ready, with other programs ──check_programs──► …
  *   ready ──migrate──► on another node
  *   no machine ──receive──► arriving ──continue──► ready      (there)
  *   no machine ──keep_copy──► its disks follow those on another node ──launch──► …      (that node is lost)
@@ -22,9 +23,10 @@ import { haveSameLimits } from "#model/vm/vm-limits.ts";
 import { isSender } from "#model/vm/vm-migration.ts";
 import { isCopyPrepared } from "#disks/node/copy-observation.ts";
 import type { StopPurpose } from "./machine-observation.ts";
-import { isKept, type VmObservation } from "./vm-observation.ts";
+import { isKept, type MachineObservation, type VmObservation } from "./vm-observation.ts";
 import { findAwaitedVolume } from "#disks/rules/vm-volumes.ts";
 import { volumesDueAtMs, WAITING_FOR_VOLUME } from "#disks/node/volume-observation.ts";
+import { owesBoot } from "#model/vm/program-restart.ts";
 
 export type VmGoal =
   | { readonly kind: "assigned"; readonly assignment: VmAssignment }
@@ -41,6 +43,10 @@ export type VmAction =
   /** `operation`: a user requested it. `recovery`: the restart policy did. */
   | { readonly kind: "launch"; readonly cause: "operation" | "recovery" }
   | { readonly kind: "stop"; readonly purpose: StopPurpose; readonly force: boolean }
+  /** Gives the running guest the programs of a restart that needs no boot. */
+  | { readonly kind: "restart_programs"; readonly restartGeneration: number }
+  /** Asks the guest whether those programs are ready. */
+  | { readonly kind: "check_programs" }
   /** Kills a guest that was not ready in time. */
   | { readonly kind: "give_up" }
   /** Kills a guest that has failed its liveness check for too long. */
@@ -93,7 +99,9 @@ export function planVmStep(goal: VmGoal, observed: VmObservation, nowMs: number)
 export function supersedes(goal: VmGoal, underWay: VmAction): boolean {
   const wantsMachine = goal.kind === "assigned" && wantsGuest(goal.assignment);
   if (underWay.kind === "launch") return !wantsMachine;
-  if (underWay.kind === "follow_volumes") return true;
+  if (underWay.kind === "follow_volumes" || underWay.kind === "check_programs") return true;
+  if (underWay.kind === "restart_programs")
+    return !wantsMachine || goal.assignment.restartGeneration > underWay.restartGeneration;
   if (underWay.kind === "migrate") return !wantsMachine || !isSender(goal.assignment);
   if (underWay.kind === "receive") return goal.kind === "orphaned" || goal.assignment.role !== "receiver";
   if (underWay.kind === "keep_copy") return goal.kind === "orphaned" || !keepsCopy(goal.assignment);
@@ -217,7 +225,7 @@ function planLeaving(assignment: VmAssignment, observed: VmObservation): VmStep 
 function planMachine(
   assignment: VmAssignment,
   observed: VmObservation,
-  machine: NonNullable<VmObservation["machine"]>,
+  machine: MachineObservation,
   nowMs: number,
 ): VmStep {
   if (machine.phase === "arriving") return { kind: "continue" };
@@ -226,9 +234,8 @@ function planMachine(
       ? { kind: "suspend" }
       : { kind: "stop", purpose: "stop", force: assignment.force };
   }
-  if (assignment.restartGeneration > observed.observedRestartGeneration) {
-    return { kind: "stop", purpose: "restart", force: assignment.force };
-  }
+  if (assignment.restartGeneration > observed.observedRestartGeneration)
+    return planRestart(assignment, observed, machine);
   // The end of the machine has failed, and a start has come before the next attempt. A saved guest is still halted.
   if (observed.state === "stopping") {
     return observed.hasSavedMemory ? { kind: "suspend" } : { kind: "stop", purpose: "restart", force: false };
@@ -245,7 +252,21 @@ function planMachine(
   const isAsWanted = machine.phase === wanted || (machine.phase === "blocked" && wanted === "ready");
   if (!isAsWanted) return { kind: wanted === "paused" ? "pause" : "resume" };
   if (machine.phase === "ready" && machine.liveness?.state === "hung") return { kind: "end_hung" };
+  if (machine.phase === "ready" && machine.programWatch !== undefined) {
+    const { checkAtMs: untilMs } = machine.programWatch;
+    return nowMs < untilMs ? { kind: "wait", untilMs, reason: "its programs start" } : { kind: "check_programs" };
+  }
   return isSettled(assignment, observed) ? { kind: "none", reason: "as wanted" } : { kind: "settle", state: undefined };
+}
+
+function planRestart(assignment: VmAssignment, observed: VmObservation, machine: MachineObservation): VmStep {
+  const { restartGeneration, force } = assignment;
+  const mayStayUp = machine.acceptsPlans === true && machine.phase === "ready" && observed.state === "running";
+  if (!mayStayUp || owesBoot(assignment, observed)) return { kind: "stop", purpose: "restart", force };
+  if (machine.isFrozen === true) return { kind: "none", reason: "frozen until it has a lease again" };
+  return machine.refusedRestartGeneration === restartGeneration && assignment.keepsPreviousRoot === true
+    ? { kind: "none", reason: "the guest has refused these settings, so the earlier ones return" }
+    : { kind: "restart_programs", restartGeneration };
 }
 
 function planStart(assignment: VmAssignment, observed: VmObservation, nowMs: number): VmStep {

@@ -20,6 +20,7 @@ import {
   stateOfPhase,
   type VmObservation,
 } from "./vm-observation.ts";
+import { watchFrom } from "./program-observation.ts";
 
 export type FoundOnHost =
   | { readonly kind: "machine"; readonly machine: NewMachine }
@@ -159,7 +160,17 @@ function withMachine(
       warnings: sameStart ? status.warnings?.filter((warning) => warning !== FROZEN_WARNING) : undefined,
       cpuLimitWarning: sameStart ? status.cpuLimitWarning : undefined,
       programFailures: sameStart ? status.programFailures : undefined,
+      ...(sameStart && programsOf(status, now)),
     },
+  };
+}
+
+function programsOf({ acceptsPlans, programRestart }: VmStatus, now: Moment): Partial<MachineObservation> {
+  const isOver = programRestart === undefined || programRestart.state === "ready";
+  return {
+    ...(acceptsPlans && { acceptsPlans }),
+    ...(programRestart && { programRestart }),
+    ...(!isOver && { programWatch: watchFrom(now) }),
   };
 }
 

@@ -30,6 +30,7 @@ import {
   type SnapshotEvent,
 } from "#model/vm/vm.ts";
 import type { VmLiveness } from "#model/liveness/liveness.ts";
+import type { ProgramRestart } from "#model/vm/program-restart.ts";
 
 export interface MachineObservation {
   readonly instanceId: string;
@@ -61,6 +62,20 @@ export interface MachineObservation {
   /** This one of the warnings ends when the limits change. */
   readonly cpuLimitWarning?: string | undefined;
   readonly programFailures?: readonly ProgramFailure[] | undefined;
+  /** The guest takes a new plan for its programs. That ends when it has failed to follow one. */
+  readonly acceptsPlans?: boolean | undefined;
+  readonly programRestart?: ProgramRestart | undefined;
+  /** It is absent when the node has nothing more to find out about that restart. */
+  readonly programWatch?: ProgramWatch | undefined;
+  /** The guest could not follow the plan of this restart, and the leader is about to take that one back. */
+  readonly refusedRestartGeneration?: number | undefined;
+}
+
+export interface ProgramWatch {
+  readonly checkAtMs: number;
+  readonly holdUntilMs: number;
+  /** These services used the VM before, so requests wait until it passes their checks again. */
+  readonly serviceIds: readonly string[];
 }
 
 /** The runtime supplies these fields of a machine. */

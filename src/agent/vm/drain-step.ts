@@ -4,6 +4,7 @@ import { formatDuration } from "#base/quantity.ts";
 import { DRAINING } from "#model/vm/vm.ts";
 import { machineOf, type StepContext, unlessStopped } from "./step-context.ts";
 import { resumeMachine, spanOf, type StepOrder } from "./step-effects.ts";
+import { withDeadline } from "#base/waiting.ts";
 
 /**
  * Returns whether the step should go on. Otherwise, the guest has ended or there is a newer request, and the plan
@@ -33,7 +34,22 @@ export async function prepareForHostShutdown(context: StepContext, order: StepOr
   else await finishRequests(context, order, late);
 }
 
-async function finishRequests({ vm, environment }: StepContext, order: StepOrder, signal: AbortSignal): Promise<void> {
+/** New requests wait meanwhile, so one that never ends, such as a WebSocket, must not take the whole drain time. */
+const LONGEST_HELD_DRAIN_MS = 10_000;
+
+/** Resolves when all nodes hold the VM's new requests, and the guest has finished the others. */
+export function finishHeldRequests(context: StepContext, order: StepOrder, signal: AbortSignal): Promise<void> {
+  const { clock } = context.environment;
+  return withDeadline(clock, LONGEST_HELD_DRAIN_MS, signal, (late) => finishRequests(context, order, late, true));
+}
+
+/** @param staysUp the guest goes on running, so the VM's reason stays as it is */
+async function finishRequests(
+  { vm, environment }: StepContext,
+  order: StepOrder,
+  signal: AbortSignal,
+  staysUp = false,
+): Promise<void> {
   const { tracing, logger } = environment.vmTelemetry.telemetry;
   const machine = machineOf(vm);
   const canAnswer = (): boolean => vm.machine === machine && vm.life.observed.machine?.phase === "ready";
@@ -48,6 +64,7 @@ async function finishRequests({ vm, environment }: StepContext, order: StepOrder
     if (!canAnswer()) return halted.abort();
     if (obstacle === lastObstacle) return;
     lastObstacle = obstacle;
+    if (staysUp) return;
     vm.observe({
       ...vm.life.observed,
       reason: DRAINING,

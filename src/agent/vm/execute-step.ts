@@ -46,6 +46,7 @@ import { drainGuest } from "./drain-step.ts";
 import { endHungGuest } from "./vm-liveness.ts";
 import { followVolumes } from "#disks/node/volume-steps.ts";
 import type { SecretValues } from "#model/secret/vm-secrets.ts";
+import { checkPrograms, restartPrograms } from "./program-steps.ts";
 
 /** @param superseded aborted when the VM should do something else */
 export async function executeStep(
@@ -61,6 +62,10 @@ export async function executeStep(
       return launch(context, order, step.cause === "recovery", untilSuperseded());
     case "stop":
       return stop(context, order, step, superseded);
+    case "restart_programs":
+      return restartPrograms(context, order, untilSuperseded());
+    case "check_programs":
+      return checkPrograms(context, untilSuperseded());
     case "give_up":
       return giveUp(context);
     case "end_hung":
@@ -83,6 +88,7 @@ export async function executeStep(
       return continueGuest(context, order);
     case "remove":
       context.secrets.forget();
+      context.environment.innerVms.release(order.assignment.vmId);
       return removeVm(context, order);
     case "follow_disk_sets":
       return followDiskSets(context, order.assignment);
@@ -238,7 +244,7 @@ async function suspend(context: StepContext, order: StepOrder, superseded: Abort
   const reason = "the VM was suspended";
   const saving = vm.copies.change("a suspension", () => {
     signals.guest.halted(reason, assignment.cause, clock.now());
-    return suspendMachine(environment, order, target);
+    return environment.innerVms.without(target, vm.stopped, () => suspendMachine(environment, order, target));
   });
   saving.catch(() => signals.guest.continued(clock.now()));
   await unlessStopped(vm, saving);

@@ -72,7 +72,10 @@ async function transferGuest(
   if (target === undefined) return { kind: "called_off", failure: "its guest has ended" };
   const mayMove = vm.life.observed.machine?.phase === "ready";
   vm.observe(mayMove ? migrationBegan(vm.life.observed, assignment, environment.clock.now()) : vm.life.observed);
-  const send = (): Promise<MigrationEnd> => sendGuest({ vm, environment }, order, target, mayMove, signal);
+  const send = (): Promise<MigrationEnd> =>
+    environment.innerVms
+      .without(target, signal, () => sendGuest({ vm, environment }, order, target, mayMove, signal))
+      .catch(calledOff);
   const sent = await (assignment.migration?.swap ? send() : vm.copies.without("a migration began", send));
   const exit = vm.machine === target ? undefined : vm.life.observed.lastExit;
   // Whatever failed first was only a consequence.

@@ -30,6 +30,10 @@ import type { VmImage } from "./vm-image.ts";
 import type { StopPurpose } from "../state/machine-observation.ts";
 import type { StepTrace } from "./vm-operation.ts";
 import { guestSpecOf } from "#disks/rules/vm-volumes.ts";
+import type { MaterializedImage } from "#model/image/image.ts";
+import { MAIN_PROGRAM } from "#model/program-names.ts";
+import { stoppedProgramsOf } from "#model/vm/program-restart.ts";
+import type { ProgramRequest } from "#runtime/machine-programs.ts";
 
 const PERMIT_RETRY = { initialMs: 100, maximumMs: 2000 };
 
@@ -58,8 +62,7 @@ export async function launchMachine(
 ): Promise<Machine> {
   const { clock, launches, newInstanceId, runtime, vmTelemetry } = environment;
   const { tracing } = vmTelemetry.telemetry;
-  const { vmId, project, vmName, rootResetTimeMs } = assignment;
-  const spec = guestSpecOf(assignment.spec);
+  const { vmId } = assignment;
   const queued = { vm: assignment, reason: "launch_slot", parent: boot, startTimeMs: clock.now() } as const;
   const launch = async (both: AbortSignal): Promise<Machine> => {
     const wait = planWaitSpan({ ...queued, endTimeMs: clock.now() });
@@ -68,22 +71,35 @@ export async function launchMachine(
     const instanceId = newInstanceId();
     if (assignment.owner?.kind === "job" && arriving === undefined)
       await awaitPermit(environment, vmId, instanceId, both);
+    const programs = programRequestOf(assignment, files, secrets);
+    if (assignment.spec.runsIn !== "") return environment.innerVms.launch(programs, instanceId, both);
     const forgetsMemory = givesUpMemory(assignment);
-    const request = { vmId, vmName, instanceId, spec, image: files, trace: boot, forgetsMemory, hasDisks, arriving };
-    const { commonCpu, commonAddressBits, soleAddressBits, owner, mustPassCheck } = assignment;
-    const ofCluster = { commonCpu, commonAddressBits, soleAddressBits, hasFrequentMetrics: owner?.kind === "group" };
-    const startsFresh = assignment.owner !== undefined;
+    const request = { instanceId, trace: boot, forgetsMemory, hasDisks, arriving };
+    const { commonCpu, commonAddressBits, soleAddressBits } = assignment;
+    const ofCluster = { commonCpu, commonAddressBits, soleAddressBits };
     const root = {
-      startsFresh,
-      rootResetTimeMs,
+      startsFresh: assignment.owner !== undefined,
       findFormerImage: (former: VmDescription) => image.findFormer(former, both),
     };
-    return runtime.launch(
-      { ...request, ...ofCluster, ...root, project, owner, mustPassCheck, secrets, ...ofCopy },
-      both,
-    );
+    return runtime.launch({ ...programs, ...request, ...ofCluster, ...root, ...ofCopy }, both);
   };
   return tracing.run(boot, () => launches.run(signal, launch, assignment, onWait));
+}
+
+export function programRequestOf(
+  assignment: VmAssignment,
+  image: MaterializedImage,
+  secrets: LaunchRequest["secrets"],
+): ProgramRequest {
+  const { vmId, project, vmName, owner, mustPassCheck, programControl, rootResetTimeMs } = assignment;
+  const spec = guestSpecOf(assignment.spec);
+  // Only the main program would open the ready port.
+  const lacksMain = stoppedProgramsOf(assignment).includes(MAIN_PROGRAM);
+  return {
+    ...{ vmId, project, vmName, image, secrets, owner, mustPassCheck, programControl, rootResetTimeMs },
+    spec: lacksMain ? { ...spec, readyPort: 0 } : spec,
+    hasFrequentMetrics: owner?.kind === "group",
+  };
 }
 
 /** It comes as late as possible, because a run whose start is interrupted afterwards has an unknown result. */
@@ -160,6 +176,7 @@ export async function stopMachine(
       "blixard.vm.instance_id": machine.instanceId,
       "blixard.vm.state_reason": `${purpose}_requested`,
     });
+    environment.innerVms.expectEnd(machine);
     if (!force) hurry.addEventListener("abort", kill, { once: true });
     const { forced, exit } = await machine.shutdown({ timeoutMs, force });
     span.setAttributes({ "blixard.vm.stop_forced": forced || hurry.aborted, "blixard.vm.exit_cause": exit.cause });

@@ -11,6 +11,7 @@ import type { LaunchGate } from "../node/launch-gate.ts";
 import type { NodeServices } from "../node/node-networks.ts";
 import type { StatusReporter } from "../node/status-reporter.ts";
 import type { VmTelemetry } from "./vm-telemetry.ts";
+import type { InnerVms } from "./inner-vms.ts";
 
 export interface VmEnvironment extends Pick<GuestSignalsEnvironment, "openGuestEndpoint" | "keepRecords"> {
   readonly identity: { readonly nodeId: string; readonly driver: RuntimeDriver; readonly accelerator: Accelerator };
@@ -34,6 +35,7 @@ export interface VmEnvironment extends Pick<GuestSignalsEnvironment, "openGuestE
   /** A VM's disks are compared with their copy at this interval. */
   readonly scrubIntervalMs: number;
   readonly launches: LaunchGate;
+  readonly innerVms: InnerVms;
   readonly drive: Omit<DriveWatch, "start">;
   readonly vmTelemetry: VmTelemetry;
 }

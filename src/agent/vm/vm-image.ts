@@ -9,6 +9,7 @@ import {
   imageOfVm,
   type MaterializedImage,
   type NamedVersion,
+  rootVersionOf,
   titleOfImage,
 } from "#model/image/image.ts";
 import type { VmAssignment, VmDescription } from "#model/vm/vm.ts";
@@ -16,7 +17,7 @@ import type { VmEnvironment } from "./vm-environment.ts";
 import type { StepTrace } from "./vm-operation.ts";
 
 export interface VmImage {
-  /** @throws BlixardError IMAGE_NOT_FOUND, IMAGE_CORRUPT, DISK_FULL; the reason of `signal` */
+  /** Returns the image below the root disk, with those of the programs. @throws BlixardError IMAGE_NOT_FOUND, IMAGE_CORRUPT, DISK_FULL; the reason of `signal` */
   materialize(assignment: VmAssignment, trace: StepTrace, signal: AbortSignal): Promise<MaterializedImage>;
   /** See `LaunchRequest.findFormerImage`. @throws as `materialize` */
   findFormer(former: VmDescription, signal: AbortSignal): Promise<MaterializedImage | undefined>;
@@ -50,11 +51,13 @@ export function createVmImage(environment: VmEnvironment): VmImage {
     const others = await Promise.all(
       furtherImagesOf(assignment.project, assignment.spec).map((version) => resolve(version, signal)),
     );
-    known = new Map([own, ...others].map((manifest) => [manifest.digest, manifest]));
-    const image = await images.materialize(own, signal);
-    if (assignment.spec.programs.length + others.length === 0) return image;
+    const root = assignment.rootImage === undefined ? own : await resolve(rootVersionOf(assignment), signal);
+    known = new Map([own, root, ...others].map((manifest) => [manifest.digest, manifest]));
+    const image = await images.materialize(root, signal);
+    if (assignment.spec.programs.length + others.length === 0 && root === own) return image;
+    const main = root === own ? image : await images.materialize(own, signal);
     const further = await Array.fromAsync(others, (manifest) => images.materialize(manifest, signal));
-    const programImages = new Map([["", image], ...further.map((each) => [each.digest, each] as const)]);
+    const programImages = new Map([["", main], ...further.map((each) => [each.digest, each] as const)]);
     return {
       ...image,
       programImages,
@@ -63,10 +66,11 @@ export function createVmImage(environment: VmEnvironment): VmImage {
   }
 
   return {
-    async findFormer({ imageDigest, spec }, signal) {
+    async findFormer({ imageDigest, mainImageDigest, spec }, signal) {
       const manifest = (await images.keptManifests()).find(({ digest }) => digest === imageDigest);
-      // The root disk also has the volumes of further programs.
-      const mayHaveVolumes = manifest !== undefined && (mayDeclareVolumes(manifest) || spec.programs.length > 0);
+      // The root disk also has the volumes of further programs, and those of a later image of the main one.
+      const hasOtherRoots = spec.programs.length > 0 || mainImageDigest !== undefined;
+      const mayHaveVolumes = manifest !== undefined && (mayDeclareVolumes(manifest) || hasOtherRoots);
       return mayHaveVolumes ? images.materialize(manifest, signal) : undefined;
     },
     async materialize(assignment, { operationId }, signal) {

@@ -4,7 +4,7 @@ import { hasSameContent } from "#base/same-content.ts";
 import { NOT_NEEDED, succeeds, withDeadline } from "#base/waiting.ts";
 import { vmLivenessFailures } from "#gen/telemetry/metrics.ts";
 import { vmEndHung } from "#gen/telemetry/spans.ts";
-import { hasLivenessCheck, type VmLiveness, withChangeTime } from "#model/liveness/liveness.ts";
+import { isWatchedForLiveness, type VmLiveness, withChangeTime } from "#model/liveness/liveness.ts";
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import type { Machine } from "#runtime/runtime.ts";
@@ -12,6 +12,7 @@ import { watchLiveness } from "../liveness/watch-liveness.ts";
 import { machineOf, type StepContext, type SupervisedVm, unlessStopped } from "./step-context.ts";
 import type { StepOrder } from "./step-effects.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
+import { pausesLiveness } from "../state/program-observation.ts";
 
 const SYNC_TIMEOUT_MS = 5000;
 const WATCH_RETRY = { initialMs: 1000, maximumMs: 60_000 };
@@ -22,8 +23,9 @@ export function createLivenessFollower(environment: VmEnvironment, vm: Supervise
   return () => {
     const { goal, observed } = vm.life;
     const isRunning = observed.state === "running" && observed.machine?.isFrozen !== true;
-    const assignment = goal.kind === "assigned" && isRunning ? goal.assignment : undefined;
-    const machine = assignment !== undefined && hasLivenessCheck(assignment.spec) ? vm.machine : undefined;
+    const isPaused = observed.machine !== undefined && pausesLiveness(observed.machine);
+    const assignment = goal.kind === "assigned" && isRunning && !isPaused ? goal.assignment : undefined;
+    const machine = assignment !== undefined && isWatchedForLiveness(assignment) ? vm.machine : undefined;
     if (machine === current?.machine) return;
     current?.ended.abort(NOT_NEEDED);
     current = undefined;

@@ -64,6 +64,8 @@ export function statusOf(node: ReportingNode, { vmId, goal, observed, orphan, ch
     warnings: machine?.isFrozen === true ? [FROZEN_WARNING, ...(machine.warnings ?? [])] : machine?.warnings,
     cpuLimitWarning: machine?.cpuLimitWarning,
     programFailures: machine?.programFailures,
+    acceptsPlans: machine?.acceptsPlans,
+    programRestart: machine?.programRestart,
     volumes: volumes.length === 0 ? undefined : volumes,
     migrationPauseMs: observed.migrationPauseMs,
     epoch: isOrphan ? 0 : goal.assignment.epoch,

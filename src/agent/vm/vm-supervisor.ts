@@ -50,6 +50,7 @@ import { identityOf, olderDiskBytesOf, statusOf, type VmLife } from "./vm-status
 import { adoptMachine } from "./step-effects.ts";
 import { describeOrphan, readDiskSets, readSnapshots } from "#disks/node/disk-steps.ts";
 import { createHeldSecrets } from "../secret/held-secrets.ts";
+import { machineAcceptsPlans } from "../state/program-observation.ts";
 
 export interface VmSupervisor {
   readonly vmId: string;
@@ -231,6 +232,7 @@ function createVmState(options: VmSupervisorOptions, stopped: AbortSignal) {
 
   function attach(next: Machine): void {
     machine = next;
+    observe(machineAcceptsPlans(life.observed, next.programs !== undefined));
     followCopy();
     signals.machineChanged(next);
     followLiveness();
@@ -249,6 +251,7 @@ function createVmState(options: VmSupervisorOptions, stopped: AbortSignal) {
   function machineEnded(gone: Machine, exit: VmExit, boot?: GuestBoot): void {
     if (machine !== gone) return;
     machine = undefined;
+    environment.innerVms.onEnded(gone);
     environment.drive.followGuest(vmId, undefined);
     signals.machineChanged(undefined);
     // Its guest never ran here.

@@ -17,7 +17,7 @@ import type { ServerPorts } from "../ports.ts";
 import { pageNameOf, parsePageRequest, selectPage } from "./pages.ts";
 import { registerImage, selectImages, showImage, type ShownImage } from "./register-image.ts";
 import { cannotBeTemplate, hasSecrets } from "#model/secret/vm-secrets.ts";
-import { refuseTemplateOfPrograms, requireSavedSize } from "#model/image/template.ts";
+import { refuseTemplateOfPrograms, refuseTemplateOnOtherRoot, requireSavedSize } from "#model/image/template.ts";
 
 const REPEATED_IDS =
   "A program in the guest has already sent telemetry. In all VMs from this template, it will use the same trace and span IDs. Save the guest before the program starts, or restart it in each VM with --renew-command.";
@@ -53,6 +53,7 @@ export function createTemplateHandler(ports: ServerPorts): ServiceImpl<typeof Te
       const { id, imageDigest, spec } = intent;
       if (hasSecrets(spec)) throw cannotBeTemplate(intent.name);
       refuseTemplateOfPrograms(intent.name, spec);
+      refuseTemplateOnOtherRoot(intent);
       const base = findImageVersion(cache.snapshot(), imageOfVm(intent), imageDigest);
       if (base === undefined) {
         throw new BlixardError("IMAGE_NOT_FOUND", `image ${spec.image} is not the one that VM ${vm} was created with`, {

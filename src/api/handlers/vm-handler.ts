@@ -33,11 +33,20 @@ import { type Present, withTrueValues } from "#wire/hidden-values.ts";
 import { withNewestSecrets } from "#kinds/declared/secret/vm-secrets.ts";
 import { withCrashWarning } from "#model/vm/crash-loop.ts";
 import { findOlderKernel } from "#store/cache/older-kernels.ts";
+import type { RestartScope } from "#control/vm/plan-program-restart.ts";
 
 interface VmRequest {
   /** Name or ID. */
   readonly vm: string;
   readonly project: string;
+}
+
+interface ChangeRequest extends VmRequest, RestartScope {
+  readonly operationId: string;
+  readonly force?: boolean;
+  readonly fromDisk?: boolean;
+  readonly purge?: boolean;
+  readonly file?: string;
 }
 
 type VmMethods = Partial<ServiceImpl<typeof VmService>>;
@@ -46,17 +55,12 @@ export function createVmHandler(ports: ServerPorts): ServiceImpl<typeof VmServic
   const { admission, placements } = ports;
   const reply = async (changed: Promise<Vm>) => ({ vm: inDetail(ports, await changed) });
 
-  const change =
-    (kind: ChangeKind) =>
-    async (
-      request: VmRequest & { operationId: string; force?: boolean; fromDisk?: boolean; purge?: boolean; file?: string },
-      context: HandlerContext,
-    ) => {
-      const { vm, force, fromDisk, purge, file = "" } = request;
-      const { caller, ...rest } = requestOf(request, context);
-      const input = { vm, force, fromDisk, purge, ...rest, caller: callerWithFile(caller, parseOrigin(file, "file")) };
-      return reply(admission.changeVm(kind, input, context.signal));
-    };
+  const change = (kind: ChangeKind) => async (request: ChangeRequest, context: HandlerContext) => {
+    const { vm, force, fromDisk, purge, programs, onlyChanged, file = "" } = request;
+    const { caller, ...rest } = requestOf(request, context);
+    const input = { vm, force, fromDisk, purge, ...rest, caller: callerWithFile(caller, parseOrigin(file, "file")) };
+    return reply(admission.changeVm(kind, { ...input, programs, onlyChanged }, context.signal));
+  };
 
   return {
     ...createVmReads(ports),

@@ -37,6 +37,7 @@ export function judgeState(goal: keyof typeof GOAL_STATES | "deleted", vm: Vm, a
   // During a restart, a VM is stopped for a moment, which is not a failure.
   const restartPending =
     goal === "restarted" && status.observedRestartGeneration <= (asked.status?.observedRestartGeneration ?? 0n);
+  if (GOAL_STATES[goal] === VmState.RUNNING && vm.programsWaiting !== "") return judgePrograms(vm);
   if (restartPending) return { kind: "waiting", detail };
   if (goal === "suspended" && state === VmState.STOPPED && status.reason !== SUSPENDED)
     return failed(vm, `${vm.name} stopped before its memory was saved`);
@@ -61,6 +62,11 @@ export function judgeState(goal: keyof typeof GOAL_STATES | "deleted", vm: Vm, a
   if (isLasting && status.nextRestartTime !== undefined) return failed(vm, `${vm.name} cannot be started${why}`);
   if (hasEnded && state === VmState.STOPPED) return failed(vm, `${vm.name} stopped before it was ready${why}`);
   return { kind: "waiting", detail };
+}
+
+function judgePrograms(vm: Vm): Verdict {
+  const { name, programsWaiting: detail, status } = vm;
+  return status?.programRestart?.state === "failed" ? failed(vm, `${name}: ${detail}`) : { kind: "waiting", detail };
 }
 
 export const GOAL_STATES = {

@@ -93,8 +93,9 @@ function judgeRelease(vm: Vm, asked: Vm): Verdict {
   return failed(vm, `${name}: ${text}`, hint);
 }
 
-function isStarting({ generation, status }: Vm): boolean {
+function isStarting({ generation, status, programsWaiting }: Vm): boolean {
   if (status === undefined || status.state === VmState.LOST) return false;
+  if (programsWaiting !== "" && status.programRestart?.state !== "failed") return true;
   const isOnItsWay = [VmState.STOPPING, VmState.PREPARING, VmState.STARTING].some((state) => state === status.state);
   return isOnItsWay || status.observedGeneration < generation || status.reason === DRAINING;
 }
@@ -156,7 +157,7 @@ function describeUnfinished(goal: WaitGoal, vm: Vm, detail: string): Unfinished 
     return { state: stateName(status?.state), detail: reason, reason, hint };
   }
   const awaitsRelease = goal === "serving" || vm.release?.mayReturn === true;
-  if (awaitsRelease) return { state: stateName(status?.state), detail, reason: detail };
+  if (awaitsRelease || vm.programsWaiting !== "") return { state: stateName(status?.state), detail, reason: detail };
   const why = status?.message || status?.reason || "";
   // If the VM seems to have the requested state, it has it from before the request.
   const isOld = Object.entries(GOAL_STATES).some(([name, state]) => name === goal && status?.state === state);

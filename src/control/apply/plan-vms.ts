@@ -68,6 +68,9 @@ import { hasSameSecrets } from "#model/secret/vm-secrets.ts";
 import { pinSecrets } from "#kinds/declared/secret/vm-secrets.ts";
 import { hasSameAfter } from "#model/after.ts";
 import { findPinnedImage } from "#kinds/vm-settings.ts";
+import { programsText, stoppedProgramsOf } from "#model/vm/program-restart.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import { planRestartCost, type RestartCost } from "./restart-cost.ts";
 
 interface Wanted {
   readonly declared: VmDeclaration;
@@ -272,8 +275,12 @@ function planStep(
   const hasNewOrder = !hasSameAfter(intent.valueSources, valueSources);
   const isOnlyMarked = changed.length === 0 && hasNewMarks(before.spec, settings.spec);
   const needsUpdate = changed.length > 0 || leavesStack || hasNewOrder || isOnlyMarked;
-  if (!needsUpdate && wasStopped === declared.stopped) return undefined;
-  const { replaceRootDisk } = planning.header;
+  const startsPrograms = !wasStopped && !declared.stopped && stoppedProgramsOf(intent).length > 0;
+  if (!needsUpdate && wasStopped === declared.stopped && !startsPrograms) return undefined;
+  const { replaceRootDisk, restart } = planning.header;
+  const cost = planRestartCost(planning.planned, vm, settings);
+  // A restart for pending settings also starts these programs, with those settings.
+  const startsWithoutRestart = startsPrograms && !(restart && cost.isNeeded);
   const origin = {
     valueSources,
     imageDigest: target.earlier?.version?.imageDigest,
@@ -286,10 +293,11 @@ function planStep(
     // Two requests with one operation ID would count as a repetition.
     const second = { ...named, stepId: request.stepId && `${request.stepId}-state` };
     if (wasStopped !== declared.stopped) await vms.changeVm(wasStopped ? "start" : "stop", second, signal);
+    else if (startsWithoutRestart) await vms.changeVm("start", second, signal);
   };
   const step = stepFor("update", target, write, {
     fields: [
-      ...fieldChangesOf(vm, changed, { ...settings, valueSources }),
+      ...fieldChangesOf(vm, changed, { ...settings, valueSources }, cost),
       ...(hasNewOrder ? [NEW_ORDER] : []),
       ...(isOnlyMarked ? [NEW_MARKS] : []),
       ...(leavesStack ? [LEAVES_STACK] : []),
@@ -304,16 +312,26 @@ function planStep(
       after: { ...valueSources.after },
     },
     lostDisks: losesRootDisk(intent, settings) ? ["root"] : [],
-    notes: notesOfPorts(powersOfVm(settings.spec), powersOfVm(before.spec)),
+    notes: [
+      ...notesOfPorts(powersOfVm(settings.spec), powersOfVm(before.spec)),
+      ...(declared.stopped ? [] : cost.notes),
+      ...(startsWithoutRestart ? [`it starts ${programsText(stoppedProgramsOf(intent))} again`] : []),
+    ],
   });
   return { ...step, startsGuests: wasStopped && !declared.stopped };
 }
 
-function fieldChangesOf(vm: Vm, changed: readonly VmFieldName[], next: VmSettings & Pick<VmIntent, "valueSources">) {
+function fieldChangesOf(
+  vm: Vm,
+  changed: readonly VmFieldName[],
+  next: VmSettings & Pick<VmIntent, "valueSources">,
+  { needsBoot }: RestartCost,
+) {
   const before = wantedSettings(vm.intent);
   const immediate = selectImmediate(changed, vm, next);
   return changed.map((name) => ({
     ...fieldChangeOf(name, vm, immediate.includes(name), next),
+    ...(!needsBoot && !immediate.includes(name) && { cost: "program-restart" }),
     ...(name === "files" && { fileChanges: [...describeFileChanges(before.spec.files, next.spec.files)] }),
     ...(name === "environment" && {
       variables: changedVariables(
@@ -325,7 +343,7 @@ function fieldChangesOf(vm: Vm, changed: readonly VmFieldName[], next: VmSetting
 }
 
 /** Says what the next start of a VM with pending settings changes. */
-export function describePending(vm: Vm): PlannedChange {
+export function describePending(view: StoreView, vm: Vm): PlannedChange {
   const { intent } = vm;
   const next = wantedSettings(intent);
   const changed = differingWithImage(intent, next);
@@ -333,14 +351,15 @@ export function describePending(vm: Vm): PlannedChange {
   const secrets = Object.entries(next.secretVersions ?? {}).filter(
     ([name, version]) => (intent.secretVersions?.[name] ?? version) !== version,
   );
+  const cost = planRestartCost(view, vm, next);
   return changeFor(
     "restart",
     { ...intent, kind: "vm" },
     {
-      fields: fieldChangesOf(running, changed, { ...next, valueSources: intent.valueSources }),
+      fields: fieldChangesOf(running, changed, { ...next, valueSources: intent.valueSources }, cost),
       before: showFields(hideCommands(intent.spec, intent.valueSources), changed, false),
       after: showFields(hideCommands(next.spec, intent.valueSources), changed, false),
-      notes: secrets.map(([name]) => `secret ${name} has a new value`),
+      notes: [...secrets.map(([name]) => `secret ${name} has a new value`), ...cost.notes],
     },
   );
 }

@@ -16,7 +16,7 @@ export function findUnfinished(view: StoreView, plan: Plan, reader: Principal) {
   const changes = others.flatMap(({ name, project }): readonly PlannedChange[] => {
     const vm = view.findVm(name, project);
     const intent = vm && withNewestSecrets(view, vm.intent);
-    return vm && intent?.pending && intent.desiredState !== "stopped" ? [describePending({ ...vm, intent })] : [];
+    return vm && intent?.pending && intent.desiredState !== "stopped" ? [describePending(view, { ...vm, intent })] : [];
   });
   const warnings = appliesIn(view, (project) => projects.includes(project))
     .filter((each) => isRunning(each.apply) && each.appliedFrom === appliedFrom && isVisible(view, reader, each))

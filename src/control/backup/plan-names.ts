@@ -22,7 +22,7 @@ import { describe, invalid } from "#model/names.ts";
 import { parseDiskName } from "#model/vm/vm-disk.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { hasData } from "./detached-volumes.ts";
-import { planImage, requireVmSettings, type RestoreJob } from "./plan-restore.ts";
+import { mainImageNumberOf, planImage, requireVmSettings, type RestoreJob } from "./plan-restore.ts";
 import { describeSecrets } from "./plan-secrets.ts";
 
 export type NameChoices = Pick<RestoreBackupRequest, "volumeNames" | "replaceVolumes" | "preview">;
@@ -131,7 +131,8 @@ export function describeChanges(view: StoreView, job: RestoreJob, settings: Back
   changes.push(...describeSecrets(job.restore, settings));
   if (vmName === "") return changes;
   changes.push(...describeNewerVolumes(view, job));
-  const image = planImage(view, job, requireVmSettings(settings)).name;
+  const ofVm = requireVmSettings(settings);
+  const image = planImage(view, job, ofVm, mainImageNumberOf(ofVm)).name;
   return image === settings.spec?.image
     ? changes
     : [...changes, `image ${settings.spec?.image} is named ${image} here`];

@@ -20,7 +20,7 @@ import { serviceKind, serviceOf } from "#kinds/declared/network/service.ts";
 import { refusalOfAddress, refusalOfPorts } from "#kinds/declared/vm-links.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
 import { allRights, type Principal } from "#model/access/principal.ts";
-import { parseNewVmSpec } from "#model/image/vm-from-image.ts";
+import { parseNewVmSpec, type RestoredRoot } from "#model/image/vm-from-image.ts";
 import { invalid, parseImageName, parseObjectName } from "#model/names.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import { inProject, projectOption, SHARED } from "#model/project.ts";
@@ -65,8 +65,10 @@ export function readSettings({ id, settings: json }: Pick<StoredBackup, "id" | "
 }
 
 /** A backup has either a VM with its image and its volumes, or one volume. */
-function isConsistent({ spec, image, programImages, volumes, secrets }: BackupSettings): boolean {
-  if (!arePossibleSecrets(secrets) || programImages.length > MAXIMUM_PROGRAMS) return false;
+function isConsistent({ spec, image, programImages, mainImageDigest, volumes, secrets }: BackupSettings): boolean {
+  const mainCount = Number(mainImageDigest !== "");
+  if (!arePossibleSecrets(secrets) || programImages.length > MAXIMUM_PROGRAMS + mainCount) return false;
+  if (mainCount > 0 && !programImages.some(({ digest }) => digest === mainImageDigest)) return false;
   const names = volumes.map(({ name }) => name);
   if (new Set(names).size < names.length || !names.every(isDiskName)) return false;
   return spec === undefined ? names.length === 1 : image !== undefined && names.length <= spec.volumes.length;
@@ -92,9 +94,14 @@ export function hasNoVm(): BlixardError {
   return invalid("backup", "this backup has only a volume, and no VM", "To check its data, verify it without --boot.");
 }
 
-/** The VM's own image comes first. */
+/** The image below the root disk comes first. */
 export function imagesOfBackup({ image, programImages }: Settings): readonly BackupImage[] {
   return [image, ...programImages];
+}
+
+/** Returns the position of the main program's image in `imagesOfBackup`. */
+export function mainImageNumberOf({ programImages, mainImageDigest }: Settings): number {
+  return programImages.findIndex(({ digest }) => digest === mainImageDigest) + 1;
 }
 
 /** The project's image with this content, or else a free name for it. A template is never used: its guest is older. */
@@ -102,7 +109,8 @@ export function planImage(view: StoreView, job: RestoreJob, settings: Settings, 
   const { project } = job;
   const { spec } = settings;
   const image = imagesOfBackup(settings)[imageNumber] ?? settings.image;
-  const user = imageNumber === 0 ? spec : spec?.programs.find(({ imageDigest }) => imageDigest === image.digest);
+  const isOwn = imageNumber === 0 || image.digest === settings.mainImageDigest;
+  const user = isOwn ? spec : spec?.programs.find(({ imageDigest }) => imageDigest === image.digest);
   const wanted = parseImageName(user?.image, "spec.image");
   const candidates = view.images.values().flatMap(({ value }) => {
     const isVisible = [project, SHARED].includes(value.project);
@@ -113,7 +121,9 @@ export function planImage(view: StoreView, job: RestoreJob, settings: Settings, 
   if (found !== undefined) return { name: found.name, exists: true };
   const suffix = imageNumber === 0 ? job.id.slice(0, 8) : `${job.id.slice(0, 6)}-${imageNumber}`;
   if (job.kind === "test") return { name: `${TEST_IMAGE}${suffix}`, exists: false };
-  const isFree = lookUpImage(view, { project, name: wanted }) === undefined;
+  // The name belongs to the image of the main program, not to an earlier one below the root disk.
+  const isEarlier = imageNumber === 0 && settings.mainImageDigest !== "";
+  const isFree = !isEarlier && lookUpImage(view, { project, name: wanted }) === undefined;
   return { name: isFree ? wanted : `${wanted.slice(0, 54)}-${suffix}`, exists: false };
 }
 
@@ -122,7 +132,8 @@ const TEST_IMAGE = "restore-test-";
 
 /** @param images have the names in this cluster, in the order of `imagesOfBackup`. @throws BlixardError INVALID_ARGUMENT */
 export function planSpec(job: RestoreJob, settings: Settings, ...images: readonly string[]): VmSpecValues {
-  const stored = parseNewVmSpec({ spec: { ...vmSpecInputFromMessage(settings.spec), image: images[0] } }, undefined);
+  const own = images[mainImageNumberOf(settings)] ?? images[0];
+  const stored = parseNewVmSpec({ spec: { ...vmSpecInputFromMessage(settings.spec), image: own } }, undefined);
   const changes = job.kind === "test" ? seal(stored, job.vm) : adapt(stored, job);
   // Otherwise, the restore would write to a volume that the project already has.
   const lacking = stored.volumes
@@ -143,6 +154,14 @@ export function planSpec(job: RestoreJob, settings: Settings, ...images: readonl
   const renamed = renameSecrets(stored, secretNamesOfVm(job.restore));
   // Nobody restores data to have it deleted again without notice.
   return parseNewVmSpec({ spec: { ...renamed, ...changes, volumes, programs, lifetimeMs: 0 } }, undefined);
+}
+
+/** @param name of the first of `imagesOfBackup` in this cluster */
+export function planRoot(view: StoreView, { project }: RestoreJob, settings: Settings, name = ""): RestoredRoot {
+  if (settings.mainImageDigest === "") return {};
+  const isShared = lookUpImage(view, { project, name })?.value.project === SHARED;
+  const { digest, diskBytes } = settings.image;
+  return { root: { image: { name, digest, isShared }, diskBytes: Number(diskBytes) } };
 }
 
 /** The options of a restore that tests a backup of this VM. */

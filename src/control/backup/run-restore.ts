@@ -43,6 +43,7 @@ import {
   imagesOfBackup,
   checkRestore,
   planImage,
+  planRoot,
   planSpec,
   principalOf,
   readSettings,
@@ -265,6 +266,7 @@ async function createVm(run: JobRun): Promise<void> {
   const vm = {
     name: job.restore.name,
     spec: planSpec(job, settings, ...imageNames),
+    ...planRoot(cache.snapshot(), job, settings, imageNames[0]),
     stopped: true,
     restoreJobId: job.id,
   };
@@ -315,7 +317,8 @@ export async function removeRestored(run: JobRun): Promise<void> {
   await removeVolumes(run);
   await removeTemporarySecrets(run, jobOf(run));
   if (job.kind !== "test") return;
-  const steps = Array.from({ length: 1 + MAXIMUM_PROGRAMS }, (_, imageNumber) => imageStepOf(job, imageNumber));
+  // The root disk and the main program may each have an image.
+  const steps = Array.from({ length: 2 + MAXIMUM_PROGRAMS }, (_, imageNumber) => imageStepOf(job, imageNumber));
   for (const { value: image } of [...cache.snapshot().images.values()]) {
     if (image.project === job.project && steps.includes(image.operationId))
       await run.images.delete(image, signal).catch(unless("IMAGE_"));

@@ -18,6 +18,7 @@ import { actorOf, type Explanation, fromHistory, inOrder, SAME_MOMENT_MS, type T
 import { describeVmDisk, effectiveSpecOf, isLeaving, volumesOf } from "#disks/rules/vm-volumes.ts";
 import { livenessWarningOf } from "#model/liveness/liveness.ts";
 import { whyMoved } from "#model/vm/move-vm.ts";
+import { describeProgramChange } from "#model/vm/program-restart.ts";
 
 export type VmHistoryView = Pick<StoreView, "applies" | "measuredTime" | "nodeHistories" | "policy" | "status">;
 
@@ -36,6 +37,7 @@ export function explainVm(view: VmHistoryView, vm: Vm): Explanation {
       ...fromHistory(placementsOf(vm).map((event) => placementEntry(event, vm))),
       ...failedMigration(vm),
       ...fromHistory(exitEntries(view, vm, placements).toReversed()),
+      ...programEntry(vm),
       ...volumeEntries(vm),
       ...snapshotEntries(vm),
       ...diskCopyEntry(vm),
@@ -49,6 +51,10 @@ export function explainVm(view: VmHistoryView, vm: Vm): Explanation {
     const reason = kind === "update" ? reasonOfRollback(view, operation) : undefined;
     if (reason !== undefined)
       return { timeMs, kind, actor: "leader", message: returnText(intent.name), reasons: [reason], trace };
+    if (operation.programs !== undefined) {
+      const text = `${describeProgramChange(operation.programs, "past")} of ${intent.name}`;
+      return { timeMs, kind, actor: actorOf(caller), message: text, reasons: ["this needs no boot"], trace };
+    }
     const message = `${operationVerbs[kind]} ${intent.name}${kind === "adopt" ? " from the trash" : ""}`;
     return { timeMs, kind, actor: actorOf(caller), message, reasons: [], trace };
   }
@@ -64,6 +70,14 @@ function failedRelease({ intent: { name, release } }: Vm): readonly TimelineEntr
   const { state, timeMs, reason } = release;
   const message = state === "undone" ? returnText(name) : `saw the new settings of ${name} fail`;
   return [{ timeMs, kind: "release_failed", actor: "leader", message, reasons: [reason], trace: undefined }];
+}
+
+/** Only the last restart of programs is stored. */
+function programEntry({ status: { programRestart, nodeId } }: Vm): readonly TimelineEntry[] {
+  if (programRestart === undefined) return [];
+  const { timeMs, state, message, holdsRequests } = programRestart;
+  const reasons = holdsRequests ? ["requests wait meanwhile"] : [];
+  return [{ timeMs, kind: `programs_${state}`, actor: `node ${nodeId}`, message, reasons, trace: undefined }];
 }
 
 function livenessSentence({ status }: Vm): string {
@@ -268,7 +282,11 @@ function whatFollowed(
   nextMs: number | undefined,
 ): readonly string[] {
   const asked = intent.operations.find(
-    ({ kind, timeMs }) => endingKinds.has(kind) && timeMs > (before?.timeMs ?? 0) && timeMs <= exit.timeMs,
+    ({ kind, timeMs, programs }) =>
+      endingKinds.has(kind) &&
+      (programs === undefined || exit.requested === true) &&
+      timeMs > (before?.timeMs ?? 0) &&
+      timeMs <= exit.timeMs,
   );
   // A restart of a VM that was down has ended no guest.
   if (asked !== undefined && !isFaultOfGuest(exit)) return [`${actorOf(asked.caller)} had asked for its end`];

@@ -60,7 +60,11 @@ function* neededVersions(view: StoreView): Generator<string> {
     if (vm === undefined) continue;
     yield* furtherImagesOf(vm.project, vm.spec).map(keyOf);
     for (const name of imageCandidates({ project: vm.project, name: vm.spec.image })) {
-      yield versionKey(name, vm.imageDigest);
+      yield versionKey(name, vm.mainImageDigest ?? vm.imageDigest);
     }
+    // The description does not name the image that only lies below the root disk.
+    const roots = vm.mainImageDigest === undefined ? [] : allImageVersions(view);
+    for (const image of roots)
+      if (image.digest === vm.imageDigest) yield versionKey(qualifiedName(image), image.digest);
   }
 }

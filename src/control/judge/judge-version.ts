@@ -17,6 +17,7 @@ import type { Vm } from "#model/vm/vm.ts";
 import { type Comparison, judgeRequests } from "./judge-requests.ts";
 import { isServing, isSteady, type Member, nameOfMember } from "./members.ts";
 import type { Reason, Verdict } from "./verdict.ts";
+import { failureOfProgramRestart } from "#model/vm/program-restart.ts";
 
 export interface Trial {
   /** Names the version in messages, as "version 7" does. Undefined: they are about a single VM. */
@@ -110,8 +111,10 @@ function findFailingProgram({ subject, fresh, hasFallback, isTrusted }: Trial): 
   const limit = hasFallback ? PROGRAM_FAILURES : PROGRAM_LOOP.failures;
   for (const member of isTrusted ? [] : fresh) {
     const failures = programFailuresOf(member.vm);
-    if (failures[0] === undefined || failures.length < limit) continue;
     const where = subject === undefined ? "" : `${subject} does not work on ${nameOfMember(member)}: `;
+    const lasting = failureOfProgramRestart(member.vm);
+    if (lasting !== undefined) return { reason: "member_exited", message: where + lasting };
+    if (failures[0] === undefined || failures.length < limit) continue;
     const fault = `its programs have failed ${failures.length} times, and last ${failures[0].message}`;
     return { reason: "member_exited", message: where + fault };
   }

@@ -28,6 +28,7 @@ import { awaitsSuccessor, hasWaitedTooLong, needsSuccessor } from "./successor.t
 import type { Expiry } from "../loop/expiry.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { type PlacementDecision, planPlacements } from "../scheduler/plan-placements.ts";
+import { isChangingPrograms } from "#model/vm/program-restart.ts";
 
 /** Maximum number of VMs per node that are down at a time because of the drain. */
 export const MAXIMUM_LEAVING_VMS = 4;
@@ -156,6 +157,7 @@ function mayEvict(vm: Vm): boolean {
 
 /** A drain waits for this, unless it has failed. A detach can wait for the drain itself, so other volumes do not count. */
 export function isChangingDisks(vm: Vm): boolean {
+  if (isChangingPrograms(vm)) return true;
   return volumesOf(vm).some((disk) => isOwn(disk) && findVolumeReport(vm.status, disk) === undefined);
 }
 
@@ -277,6 +279,11 @@ function refusalsOfOthers({ nodeId: chosen, refusals }: PlacementDecision, nodeI
   return messages.length === 0 ? ["the cluster has no other node"] : messages;
 }
 
+/** An inner VM ends when its outer VM leaves. The scheduler would only give it the same node again. */
+function runsBesideItsGuest(view: StoreView, { intent: { spec, project }, placement }: Vm): boolean {
+  return spec.runsIn !== "" && view.findVm(spec.runsIn, project)?.placement?.nodeId === placement?.nodeId;
+}
+
 function mayLeave(view: StoreView, nodeId: string, { id, desiredState }: VmIntent): boolean {
   const assignment = view.assignment(nodeId, id)?.value;
   const vm = view.vm(id);
@@ -288,6 +295,7 @@ function mayLeave(view: StoreView, nodeId: string, { id, desiredState }: VmInten
     !wasCancelled(view, nodeId, id) &&
     (mayEvict(vm) || mayMigrate(view, nodeId, vm)) &&
     desiredState !== "deleted" &&
+    !runsBesideItsGuest(view, vm) &&
     assignment?.role === "primary"
   );
 }

@@ -15,8 +15,9 @@ import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { createPlacementPlanner } from "../scheduler/plan-placements.ts";
-import { requireSettledVolumes } from "../vm/operation-legality.ts";
 import { whyRuntimeCannotMove } from "#model/image/guest-runtime.ts";
+import { requireSettledDisks } from "../vm/operation-legality.ts";
+import { refuseIfInner } from "#model/vm/inner-vm.ts";
 
 export interface MigrationRequest {
   /** Undefined: the node of its copy, or the one on which the VM fits best. */
@@ -94,6 +95,7 @@ export function planCancellation({ intent: { name }, placement, status }: Vm, ti
 /** The node that has the VM. */
 function requireMovable(view: StoreView, vm: Vm): Node {
   const { intent, placement, status } = vm;
+  refuseIfInner("migrate", intent);
   const node = view.node(placement?.nodeId ?? "");
   const current = currentMigration(placement);
   if (current !== undefined) {
@@ -104,7 +106,7 @@ function requireMovable(view: StoreView, vm: Vm): Node {
   }
   const isAsWanted = status.observedGeneration === intent.generation && intent.desiredState === "running";
   if (node === undefined || status.state !== "running" || !isAsWanted) throw notReady(vm);
-  requireSettledVolumes("migrate", vm);
+  requireSettledDisks("migrate", vm);
   requireNodeOfCopy(view, vm);
   return node;
 }

@@ -6,6 +6,7 @@ import { healthOf } from "#model/network/service-members.ts";
 import { isPlannedExit, type VmExit } from "#model/vm/vm-exit.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { grace, type Survey } from "./finding.ts";
+import { stoppedProgramsOf } from "#model/vm/program-restart.ts";
 
 export type Absence =
   /** Its user has halted it, or it starts again after it has done its work. */
@@ -23,6 +24,8 @@ export function judgeAbsence(survey: Survey, objectId: string, vm: Vm): Absence 
   if (status.state === "lost" || (isUnplaced(vm) && !isBeingReleased(survey, vm))) return "unplanned";
   // It finishes its requests or shuts down, for which it has its own time limits.
   if (!healthOf(vm).staysUp && status.startTimeMs !== undefined) return "planned";
+  if (healthOf(vm).isHeld) return "planned";
+  if (stoppedProgramsOf(intent).length > 0 && status.state === "running") return "intended";
   const hasEnded = (status.state === "stopped" || status.state === "failed") && status.lastExit?.requested !== true;
   const staysDown = status.state === "paused" || (hasEnded && status.nextRestartTimeMs === undefined);
   if ((staysDown && status.observedGeneration >= intent.generation) || hasServed(survey, objectId, vm))

@@ -46,6 +46,8 @@ export interface PendingVm {
   readonly rules: PlacementRules;
   /** Addresses of single machines at which it publishes ports. */
   readonly addresses: readonly string[];
+  /** It runs in the guest of this VM, which has no node if that is undefined. */
+  readonly outerVm?: { readonly name: string; readonly nodeId: string | undefined } | undefined;
   /** The processor that its user has named. */
   readonly cpu?: string;
   /** Its private network. */

@@ -78,6 +78,7 @@ function stoppedVmNames(view: StoreView, nodeId: string, project: string): reado
 
 export function pendingOf(view: StoreView, intent: VmIntent): PendingVm {
   const placement = view.placements.get(intent.id)?.value;
+  const { runsIn } = intent.spec;
   // Only a VM that had a node before can have left a copy on one.
   const isFirst = (placement?.epoch ?? 0) === 0;
   const copy = nextDiskCopyOf(placement) ?? goodDiskCopy(placement);
@@ -97,6 +98,7 @@ export function pendingOf(view: StoreView, intent: VmIntent): PendingVm {
     rules: intent.spec,
     addresses: requiredAddressesOf(intent.spec.network),
     cpu: intent.spec.cpu,
+    ...(runsIn !== "" && { outerVm: { name: runsIn, nodeId: view.findVm(runsIn, intent.project)?.placement?.nodeId } }),
     network: privateNetworkOf(view, intent),
     reservedNodeId,
     // To the node of the copy, only the memory has to be sent.

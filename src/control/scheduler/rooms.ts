@@ -120,7 +120,10 @@ export interface Refusal {
 
 function findRefusal(room: Room, vm: PendingVm, neighbours: Neighbours): Refusal | undefined {
   if (!room.alive) return { reason: "not_alive" };
-  if (room.cordoned) return { reason: "cordoned" };
+  const { outerVm } = vm;
+  if (outerVm !== undefined && outerVm.nodeId !== room.id)
+    return { reason: "affinity", term: `the name ${outerVm.name}` };
+  if (room.cordoned && outerVm === undefined) return { reason: "cordoned" };
   if (room.driveFault !== undefined) return { reason: "drive_fault", term: describeDriveFault(room.driveFault) };
   if (vm.leavingNodeIds.includes(room.id))
     return { reason: vm.foundNodeIds?.includes(room.id) ? "found_disks" : "leaving" };
@@ -136,6 +139,7 @@ function findRefusal(room: Room, vm: PendingVm, neighbours: Neighbours): Refusal
   if (lack) return { reason: "processor", term: lack };
   const obstacle = vm.network && whyNodeCannotJoin(room, vm.network);
   if (obstacle) return { reason: "no_network", term: obstacle };
+  if (outerVm !== undefined) return undefined;
   const shortage = vm.reservedNodeId === room.id ? undefined : findShortage(room, vm);
   return shortage === undefined ? findUnwantedNeighbour(room, vm, neighbours) : { reason: shortage };
 }

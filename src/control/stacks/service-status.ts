@@ -14,6 +14,8 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { listedVmToMessage } from "#wire/vm-message.ts";
 import { routesOf } from "./guess-services.ts";
 import { type Workload, workloadOf, workloadPathOf } from "./stack-objects.ts";
+import { MAIN_PROGRAM } from "#model/program-names.ts";
+import { stoppedProgramsOf } from "#model/vm/program-restart.ts";
 
 type Activity = Pick<StackServiceStatus, "state" | "health" | "message" | "wantedCount" | "servingCount" | "lastRun">;
 
@@ -54,8 +56,9 @@ export function statusOfService(
       !spec.disabled &&
       isOwn(({ objects }) => objects.some(({ kind, name }) => kind === "route" && name === metadata.name)),
   );
+  const isStopped = stoppedProgramsOf(workload.vm?.intent ?? {}).includes(service.program || MAIN_PROGRAM);
   return create(StackServiceStatusSchema, {
-    ...activityOf(view, workload, members),
+    ...(isStopped ? { ...AT_REST, state: "stopped" } : activityOf(view, workload, members)),
     vms: members.map(({ vm }) => listedVmToMessage(vm)),
     image: workload.programs.find(({ name }) => name === service.program)?.image || (main?.image ?? ""),
     ports: portsOf(workload, members).filter(({ targetPort, protocol }) =>

@@ -4,6 +4,8 @@ import { isBeingDeleted, isSuspended } from "#model/vm/vm-intent.ts";
 import { areVolumesSettled } from "#disks/rules/vm-volumes.ts";
 import type { Vm, VmIntent, VmOperationKind, VmState } from "#model/vm/vm.ts";
 import { cannotBeSuspended, hasSecrets } from "#model/secret/vm-secrets.ts";
+import { isChangingPrograms } from "#model/vm/program-restart.ts";
+import { refuseIfInner } from "#model/vm/inner-vm.ts";
 
 /** Sets the desired state. */
 export type ChangeKind = Exclude<VmOperationKind, "create" | "adopt" | "update">;
@@ -19,13 +21,14 @@ export function checkOperation(kind: ChangeKind, vm: Vm, fromDisk = false): void
   const { state } = vm.status;
   refuseWhileRestored(kind, vm.intent);
   if (isBeingDeleted(vm.intent)) throw stateConflict(kind, vm);
+  if (kind === "pause" || kind === "suspend") refuseIfInner(kind, vm.intent);
   if (kind === "pause" && !(state === "running" || vm.intent.desiredState === "paused")) throw stateConflict(kind, vm);
   if (kind === "suspend" && hasSecrets(vm.intent.spec)) throw cannotBeSuspended(vm.intent.name);
   const needsMemory = kind === "suspend" || kind === "resume";
   if (needsMemory && vm.intent.desiredState === "stopped" && !isSuspended(vm)) throw stateConflict(kind, vm);
   const mayBeSaved = state === "running" || state === "paused" || isSuspended(vm);
   if (kind === "suspend" && !mayBeSaved) throw stateConflict(kind, vm);
-  if (kind === "suspend" && !isSuspended(vm)) requireSettledVolumes(kind, vm);
+  if (kind === "suspend" && !isSuspended(vm)) requireSettledDisks(kind, vm);
   const isHalted = !fromDisk && (state === "paused" || vm.intent.desiredState === "paused");
   if (kind === "resume" && !isHalted && !isSuspended(vm)) throw stateConflict(kind, vm);
 }
@@ -58,7 +61,13 @@ export function refuseIfOwned(kind: ChangeKind | "update", { name, owner }: VmIn
 }
 
 /** A saved or moved guest must find the disks that it had. @throws BlixardError VM_STATE_CONFLICT */
-export function requireSettledVolumes(verb: string, vm: Vm): void {
+export function requireSettledDisks(verb: string, vm: Vm): void {
+  if (isChangingPrograms(vm)) {
+    throw new BlixardError("VM_STATE_CONFLICT", `cannot ${verb} VM ${vm.intent.name}: its programs are restarting`, {
+      field: "vm",
+      hint: "Try again when that is done. `blixard vm get` says what they wait for.",
+    });
+  }
   if (areVolumesSettled(vm)) return;
   throw new BlixardError("VM_STATE_CONFLICT", `cannot ${verb} VM ${vm.intent.name}: its volumes are changing`, {
     field: "vm",

@@ -18,7 +18,7 @@ import { vmFieldEntries } from "#model/vm/vm-fields.ts";
 import { needsStop, planIntentChange, settingsOf, wantedSettings, withRoomOf } from "#model/vm/vm-intent.ts";
 import { fixedAddressOf } from "#model/vm/vm-network.ts";
 import { differingSettings, findRootChange } from "#model/vm/vm-update.ts";
-import type { Vm, VmIntent, VmRelease, VmSettings } from "#model/vm/vm.ts";
+import type { Vm, VmIntent, VmRelease, VmSettings, VmStatus } from "#model/vm/vm.ts";
 import type { ChangeKind } from "./operation-legality.ts";
 import { failuresOf } from "#model/vm/crash-loop.ts";
 import { provesCheck } from "#model/vm/ready-patience.ts";
@@ -27,6 +27,15 @@ import { applyIdOf } from "#model/applied.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { ownMountsOf } from "#model/vm/vm-programs.ts";
 import { isCleanExit } from "#model/vm/vm-exit.ts";
+import { programChangeOf } from "#model/vm/program-changes.ts";
+import {
+  bootGenerationOf,
+  failureOfProgramRestart,
+  programControlOf,
+  startOfPrograms,
+  stoppedProgramsOf,
+} from "#model/vm/program-restart.ts";
+import { withProgramChange } from "./plan-program-restart.ts";
 
 /** Returns the release that the VM has after a user's operation. */
 export function releaseAfter(kind: ChangeKind, vm: Vm, next: VmIntent): VmRelease | undefined {
@@ -37,7 +46,8 @@ export function releaseAfter(kind: ChangeKind, vm: Vm, next: VmIntent): VmReleas
   // The user has taken over, and the leader must not start the VM again.
   if (next.desiredState !== "running") return isProving ? undefined : release;
   const oldFailureTimeMs = failuresOf(vm)[0]?.timeMs;
-  const takesPending = intent.pending !== undefined && next.restartGeneration > intent.restartGeneration;
+  const takesPending =
+    intent.pending !== undefined && next.pending === undefined && next.restartGeneration > intent.restartGeneration;
   const { timeMs, operationId } = newestOperation(next);
   // Settings that have not proved themselves are never the ones to return to.
   if (isProving)
@@ -91,11 +101,12 @@ function beginRelease(vm: Vm, timeMs: number, isNew: boolean): VmRelease {
   } as const;
   if (!isNew || (!serves && !isReturning && !needsStop(vm)) || lacksVolumeOfProgram(intent)) return begun;
   const earlierAddress = fixedAddressOf(intent.spec.network) === undefined ? undefined : intent.networkAddress;
-  const predecessor = { startTimeMs: vm.status.startTimeMs ?? timeMs, endTimeMs: timeMs };
+  const predecessor = { startTimeMs: startOfPrograms(vm.status) ?? timeMs, endTimeMs: timeMs };
   return {
     ...begun,
     earlier: settingsOf(intent),
     earlierAddress,
+    ...(intent.spec.programs.length > 0 && { earlierPrograms: programControlOf(intent) }),
     predecessor,
     ...(provesCheck(vm) && { mustPassCheck: true }),
   };
@@ -113,17 +124,47 @@ export function withFailedRelease(intent: VmIntent, failure: Reason, timeMs: num
   return { ...intent, release: { ...endedRelease("failed", failure, timeMs), ignoredServiceIds, oldFailureTimeMs } };
 }
 
-/** The restart continues the trace of the request that has begun the release. */
-export function withUndoneRelease(intent: VmIntent, earlier: VmSettings, failure: Reason, timeMs: number): VmIntent {
+export interface UndoneGuest {
+  readonly status: VmStatus;
+  readonly needsBoot: (settings: VmSettings) => boolean;
+}
+
+/**
+ * The restart continues the trace of the request that has begun the release.
+ * A release with a boot always goes back with one.
+ */
+export function withUndoneRelease(
+  intent: VmIntent,
+  earlier: VmSettings,
+  failure: Reason,
+  timeMs: number,
+  guest: UndoneGuest | undefined,
+): VmIntent {
   const { operationId, trace } = newestOperation(intent);
   const restart = { kind: "restart", operationId, trace, timeMs, caller: "leader", force: false } as const;
   const returned = following(intent, returnedSettings(intent, earlier), timeMs);
-  const wanted = following(returned, settingsOf(wantedSettings(intent)), timeMs);
+  const next = planIntentChange(intent, restart);
+  const staysUp = bootGenerationOf(intent) < intent.restartGeneration && guest?.needsBoot(returned) === false;
+  const restarted = staysUp ? withEarlierPrograms(intent, guest.status, next, returned) : { ...next, ...returned };
+  const wanted = following(restarted, settingsOf(wantedSettings(intent)), timeMs);
   return {
-    ...planIntentChange(intent, restart),
-    ...returned,
-    pending: hasSameContent(wanted, returned) ? undefined : wanted,
+    ...restarted,
+    pending: hasSameContent(wanted, settingsOf(restarted)) ? undefined : wanted,
     release: endedRelease("undone", failure, timeMs),
+  };
+}
+
+/** A guest that has refused the release still has its old processes, and keeps them under their old revisions. */
+function withEarlierPrograms(intent: VmIntent, status: VmStatus, next: VmIntent, returned: VmSettings): VmIntent {
+  const change = programChangeOf(intent, returned, stoppedProgramsOf(intent));
+  const { programControl, ...restarted } = withProgramChange(intent, next, returned, change);
+  const earlier = intent.release?.earlierPrograms;
+  const isUntouched =
+    earlier?.restartGeneration === status.observedRestartGeneration &&
+    failureOfProgramRestart({ intent, status }) !== undefined;
+  return {
+    ...restarted,
+    programControl: programControl && { ...programControl, ...(isUntouched && { revisions: earlier.revisions }) },
   };
 }
 
@@ -160,7 +201,7 @@ function returnedSettings(now: VmSettings, earlier: VmSettings): VmSettings {
 
 /** A node changes the root disk only for a later time. */
 function following(before: VmSettings, next: VmSettings, timeMs: number): VmSettings {
-  const { rootResetTimeMs } = before;
-  if (findRootChange(before, next) === undefined) return { ...next, rootResetTimeMs };
+  const { rootResetTimeMs, rootImage } = before;
+  if (findRootChange(before, next) === undefined) return { ...next, rootResetTimeMs, rootImage };
   return { ...next, rootResetTimeMs: Math.max(Math.ceil(timeMs), (rootResetTimeMs ?? 0) + 1) };
 }

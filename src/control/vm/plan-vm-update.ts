@@ -89,7 +89,8 @@ export function planVmUpdate(view: StoreView, vm: Vm, wanted: WantedSpec): Updat
   const immediate = Object.fromEntries(immediateFields.map((name) => [name, next.spec[name]]));
   const active = { imageDigest, isImageShared, imageDiskBytes, isNodeLossDefault, rootResetTimeMs };
   const volumes = intent.hasImageVolumes && { hasImageVolumes: true };
-  return { ...active, ...volumes, spec: { ...spec, ...immediate }, pending: next };
+  const root = intent.rootImage && { rootImage: intent.rootImage };
+  return { ...active, ...volumes, ...root, spec: { ...spec, ...immediate }, pending: next };
 }
 
 /**
@@ -159,8 +160,11 @@ export function planSettings(
   if (changed.includes("userData")) checkUserData(next.spec.userData);
   const field = findRootChange(intent, next);
   if (field === undefined) {
-    requireGrowth("spec.diskSizeBytes", intent.imageDiskBytes, next.imageDiskBytes);
-    return { ...next, rootResetTimeMs: intent.rootResetTimeMs };
+    const { rootImage, rootResetTimeMs } = intent;
+    // The size of the VM's own image says nothing about a root disk that lies on another one.
+    const root = rootImage && { rootImage, imageDiskBytes: next.spec.diskSizeBytes || intent.imageDiskBytes };
+    requireGrowth("spec.diskSizeBytes", intent.imageDiskBytes, (root ?? next).imageDiskBytes);
+    return { ...next, ...root, rootResetTimeMs };
   }
   const isAccepted = replaceRootDisk || (intent.pending !== undefined && !findRootChange(intent.pending, next));
   if (!isAccepted && hasDataOnRoot(intent)) {

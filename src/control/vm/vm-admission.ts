@@ -10,9 +10,9 @@ import { projectKind } from "#kinds/declared/project.ts";
 import { parseImageName, parseVmName, parseVmReference } from "#model/names.ts";
 import { refuseLostSettings } from "#model/secret/lost-settings.ts";
 import { imageNotFound, templateNotFound } from "#model/not-found.ts";
-import { imageNameOf, type NewVmSpecInput, parseNewVmSpec } from "#model/image/vm-from-image.ts";
+import { imageNameOf, type NewVmSpecInput, parseNewVmSpec, type RestoredRoot } from "#model/image/vm-from-image.ts";
 import type { VmChanges } from "#model/vm/vm-update.ts";
-import { wantedSettings, withPendingSettings } from "#model/vm/vm-intent.ts";
+import { wantedSettings } from "#model/vm/vm-intent.ts";
 import type { Vm, VmIntent, VmOperation, VmOperationKind } from "#model/vm/vm.ts";
 import { joinVm } from "#model/cluster/join-vm.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
@@ -36,15 +36,20 @@ import {
   stateConflict,
 } from "./operation-legality.ts";
 import { releaseAfter, releaseBeforeWait } from "./plan-vm-release.ts";
-import { mergeVmChanges, planVmUpdate, startsWithPendingSettings } from "./plan-vm-update.ts";
+import { planStart, requireRoomInOuterVm, type RestartScope } from "./plan-program-restart.ts";
+import { mergeVmChanges, planVmUpdate } from "./plan-vm-update.ts";
 import { checkUserData } from "./user-data.ts";
 import type { SecretVersions } from "#model/secret/vm-secrets.ts";
 import { secretIdsOf, withNewestSecrets } from "#kinds/declared/secret/vm-secrets.ts";
 import { pinPrograms } from "#model/image/program-images.ts";
-import { parseVmPrograms } from "#model/vm/vm-programs.ts";
+import { parseProgramNames, parseVmPrograms } from "#model/vm/vm-programs.ts";
 
 export interface CreateVmInput
-  extends Request, NewVmSpecInput, Pick<VmIntent, "appliedFrom" | "valueSources" | "restoreJobId" | "owner"> {
+  extends
+    Request,
+    NewVmSpecInput,
+    Pick<VmIntent, "appliedFrom" | "valueSources" | "restoreJobId" | "owner">,
+    RestoredRoot {
   readonly name: string;
   readonly stopped?: boolean | undefined;
   /** Takes the shared image, even if the project has one with the same name. Default false. */
@@ -55,7 +60,7 @@ export interface CreateVmInput
   readonly secretVersions?: SecretVersions | undefined;
 }
 
-export interface ChangeVmInput extends Request {
+export interface ChangeVmInput extends Request, RestartScope {
   /** This is the VM's name or ID. */
   readonly vm: string;
   /** A stop, restart or deletion skips the graceful shutdown. */
@@ -165,8 +170,12 @@ async function createVm(options: VmAdmissionOptions, input: CreateVmInput, signa
         valueSources,
         restoreJobId,
         owner,
+        root: input.root,
       } as const;
-      const check = (): void => refuseIdWithBackups(cache.snapshot(), operation);
+      const check = (): void => {
+        refuseIdWithBackups(cache.snapshot(), operation);
+        if (spec.runsIn !== "") requireRoomInOuterVm(cache.snapshot(), project, spec);
+      };
       try {
         return describe(
           span,
@@ -190,6 +199,10 @@ async function changeVm(
   signal?: AbortSignal,
 ): Promise<Vm> {
   const { vms, cache } = options;
+  const programs = parseProgramNames(input.programs, "programs");
+  const { onlyChanged } = input;
+  // The VM itself goes on running, and its node has to restart something in it.
+  const storedKind = programs.length > 0 ? "restart" : kind;
   const accept = (current: VmIntent, next: VmIntent): VmIntent => {
     const vm = viewOf(cache.snapshot(), withNewestSecrets(cache.snapshot(), current));
     if (input.onlyIf?.(current) === false)
@@ -201,17 +214,18 @@ async function changeVm(
       const trashSecretIds = secretIdsOf(cache.snapshot(), current);
       return { ...next, release: undefined, trashProjectId: project?.metadata.id, trashSecretIds };
     }
-    const started = startsWithPendingSettings(cache.snapshot(), kind, vm)
-      ? withPendingSettings({ ...next, pending: vm.intent.pending }, current)
-      : next;
+    const started = planStart(cache.snapshot(), kind, { programs, onlyChanged }, vm, next);
+    if (started === vm.intent) return current;
     // The guest that runs would end, and the next one could not start.
-    if ((kind === "restart" || kind === "suspend") && options.isForOwner !== true)
+    if ((storedKind === "restart" || kind === "suspend") && options.isForOwner !== true)
       refuseLostSettings(started.spec, current.name, current.owner);
-    const release = input.beginsRelease === true ? releaseBeforeWait(vm, started) : releaseAfter(kind, vm, started);
+    const release =
+      input.beginsRelease === true ? releaseBeforeWait(vm, started) : releaseAfter(storedKind, vm, started);
     return release === started.release ? started : { ...started, release };
   };
-  return operate(options, kind, input, {}, signal, async (reference, operation, found) => {
-    const change = { ...operation, force: input.force === true, purge: input.purge };
+  const scope = programs.length > 0 ? [kind, ...programs].join(" ") : onlyChanged === true ? "changed" : undefined;
+  return operate(options, storedKind, input, {}, signal, async (reference, operation, found) => {
+    const change = { ...operation, force: input.force === true, purge: input.purge, scope };
     try {
       return await vms.changeIntent(reference, change, { ...found, admit: accept });
     } catch (error) {

@@ -10,7 +10,7 @@ import { servicesOf } from "#kinds/declared/network/vm-services.ts";
 import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
 import { isUnproved } from "#model/vm/vm-intent.ts";
 import { standingOf } from "#model/network/serving.ts";
-import type { VmIntent } from "#model/vm/vm.ts";
+import type { VmIntent, VmSettings } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Versioned } from "#store/records/record-codec.ts";
 import type { VmRepository } from "#store/repositories/vm-repository.ts";
@@ -23,6 +23,7 @@ import type { Reason, Verdict } from "../judge/verdict.ts";
 import { mayEndByItself } from "../stacks/service-of.ts";
 import { withFailedRelease, withUndoneRelease } from "./plan-vm-release.ts";
 import { followVm, judgeVm, type VmTrial, withRound } from "./vm-trial.ts";
+import { whyBootInCluster } from "./plan-program-restart.ts";
 
 export interface VmReleaseOptions extends EvidencePorts {
   readonly vms: Pick<VmRepository, "replace">;
@@ -50,9 +51,9 @@ export function createVmReleaseReconciler(options: VmReleaseOptions): Reconciler
   }
 
   /** Undefined: there is nothing to store. */
-  async function follow(stored: Versioned<VmIntent>, verdict: Verdict, signal: AbortSignal) {
+  async function follow(view: StoreView, stored: Versioned<VmIntent>, verdict: Verdict, signal: AbortSignal) {
     const { release } = stored.value;
-    if (verdict.kind === "bad") return goBack(stored, verdict, signal);
+    if (verdict.kind === "bad") return goBack(view, stored, verdict, signal);
     if (verdict.kind === "good")
       return vms.replace(stored, { ...stored.value, release: undefined, provedTimeMs: clock.now() }, { signal });
     const reason = isAboutRequests(verdict.reason) ? verdict.message : "";
@@ -60,15 +61,19 @@ export function createVmReleaseReconciler(options: VmReleaseOptions): Reconciler
     return vms.replace(stored, { ...stored.value, release: { ...release, reason } }, { signal });
   }
 
-  async function goBack(stored: Versioned<VmIntent>, failure: Reason, signal: AbortSignal) {
+  async function goBack(view: StoreView, stored: Versioned<VmIntent>, failure: Reason, signal: AbortSignal) {
     const { value: intent } = stored;
     const stay = (message: string) =>
       vms.replace(stored, withFailedRelease(intent, { ...failure, message }, clock.now()), { signal });
     if (intent.release?.earlier === undefined) return stay(failure.message);
+    const vm = view.vm(intent.id);
+    const guest = vm && {
+      status: vm.status,
+      needsBoot: (settings: VmSettings) => whyBootInCluster(view, { ...vm, intent }, settings) !== undefined,
+    };
     try {
-      return await vms.replace(stored, withUndoneRelease(intent, intent.release.earlier, failure, clock.now()), {
-        signal,
-      });
+      const undone = withUndoneRelease(intent, intent.release.earlier, failure, clock.now(), guest);
+      return await vms.replace(stored, undone, { signal });
     } catch (error) {
       // For example, its earlier network has become full.
       if (!(error instanceof BlixardError && error.fault === "user")) throw error;
@@ -91,7 +96,7 @@ export function createVmReleaseReconciler(options: VmReleaseOptions): Reconciler
         if (state === "failed" && (!isServing(trial.member) || isAboutRequests(fault))) trials.delete(stored.value.id);
         else trials.set(stored.value.id, trial);
         const verdict = judgeVm(trial, mayEndByItself(pass.view(), stored.value));
-        const { succeeded = false, revision = 0n } = (await follow(stored, verdict, signal)) ?? {};
+        const { succeeded = false, revision = 0n } = (await follow(pass.view(), stored, verdict, signal)) ?? {};
         if (revision > (newest ?? 0n)) newest = revision;
         if (!succeeded) return;
         changes[verdict.kind]++;

@@ -15,6 +15,7 @@ import { DEFAULT_DEADLINE_MS, hasProved, judgeVersion, newFailuresOf } from "../
 import { followMember, isServing, MAXIMUM_STEP_MS, type Member } from "../judge/members.ts";
 import { beginEvidence, JUDGE_INTERVAL_MS } from "../judge/plan-evidence.ts";
 import type { Verdict } from "../judge/verdict.ts";
+import { startOfPrograms } from "#model/vm/program-restart.ts";
 
 /** Its times are monotonic. */
 export interface VmTrial {
@@ -58,7 +59,7 @@ export async function withRound(ports: EvidencePorts & { readonly clock: Clock }
   if (trial.evidence !== undefined) return { ...trial, judgedAtMs, evidence };
   // The first answer only begins the rounds, because it may have counts of the guest before.
   const [newMembers, oldMembers] = await Promise.all([
-    recallRequests(ports, id, { startTimeMs: Math.max(release.timeMs, trial.member.vm.status.startTimeMs ?? 0) }),
+    recallRequests(ports, id, { startTimeMs: Math.max(release.timeMs, startOfPrograms(trial.member.vm.status) ?? 0) }),
     predecessor && recallRequests(ports, id, predecessor),
   ]);
   // A server that has just started cannot ask the nodes yet.

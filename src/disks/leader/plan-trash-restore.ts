@@ -14,7 +14,7 @@ import type { Principal } from "#model/access/principal.ts";
 import { type DiskSet, expireWithOwner } from "../rules/disk-set.ts";
 import { imageCandidates, type ImageManifest } from "#model/image/image.ts";
 import { allImageVersions, findImageVersion } from "#model/image/image-versions.ts";
-import { newIntent } from "#model/image/vm-from-image.ts";
+import { diskBytesOfImage, newIntent } from "#model/image/vm-from-image.ts";
 import { invalid, parseObjectName, parseVmName } from "#model/names.ts";
 import { SHARED } from "#model/project.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
@@ -248,7 +248,11 @@ function intentFrom(view: StoreView, vmId: string, description: VmDescription, r
     });
   }
   requireHostAccess({ principal, view }, description.spec);
-  const image = findImage(view, { ...description, project });
+  const base = findImage(view, { ...description, project });
+  const { mainImageDigest: imageDigest } = description;
+  const image = imageDigest === undefined ? base : findImage(view, { ...description, project, imageDigest });
+  const rootImage = { name: base.name, digest: base.digest, isShared: base.project === SHARED };
+  const root = image === base ? undefined : { image: rootImage, diskBytes: diskBytesOfImage(base) };
   const network = withPossibleAddress(view, project, description.spec.network);
   const spec = { ...description.spec, image: image.name, network };
   // Its user has not chosen to wait for the node: that follows from the copies.
@@ -256,7 +260,7 @@ function intentFrom(view: StoreView, vmId: string, description: VmDescription, r
   // A template decides only the first settings of a VM, which may have changed since.
   const { guest: _guest, ...plainImage } = image;
   return {
-    ...newIntent(vmId, { ...restore, name, spec: values, desiredState: "stopped" }, plainImage),
+    ...newIntent(vmId, { ...restore, name, spec: values, desiredState: "stopped", root }, plainImage),
     rootResetTimeMs: description.rootResetTimeMs,
     // Its disks may come with saved memory, which only their node knows.
     suspension: "earlier",

@@ -14,11 +14,15 @@ import { query } from "#runtime/qemu/monitor/qmp-query.ts";
 import type { InstanceNote } from "#runtime/qemu/plan/instance-note.ts";
 import {
   guestDiskWord,
+  imageSlotsOf,
   nodeOfDisk,
   planVolumeDevice,
   slotsOf,
   volumeOfNode,
 } from "#runtime/qemu/plan/disk-arguments.ts";
+import { createQueue } from "#base/slots.ts";
+import type { DiskBase } from "#model/image/image.ts";
+import { imageSlotOf, isImageDisk, planImageDevice } from "#runtime/qemu/plan/image-disks.ts";
 
 export interface MachineVolumes {
   /** The instance's note, with the disks that the machine has now. */
@@ -36,6 +40,13 @@ export interface MachineVolumes {
   writtenBytes(disk: VmDisk): Promise<number>;
   plug(disk: VolumeDisk): Promise<void>;
   unplug(disk: VolumeDisk): Promise<void>;
+  /**
+   * Attaches a read-only disk (`image-disks.ts`), unless the machine has it. Resolves with its SCSI target.
+   * @param withFiles makes its files visible to QEMU while it calls `open`
+   */
+  plugImage(serial: string, withFiles: (open: (base: DiskBase) => Promise<void>) => Promise<void>): Promise<number>;
+  /** Detaches the other such disks. The guest must have given them up. */
+  keepImages(serials: readonly string[]): Promise<void>;
 }
 
 const UNPLUG = { attempts: 100, pauseMs: 50 };
@@ -66,20 +77,48 @@ export function createMachineVolumes(launched: InstanceNote, execute: Execute, c
   const hasDevice = async (id: string): Promise<boolean> =>
     (await query(execute, "query-block")).some(({ qdev }) => qdev === id);
 
+  const hasNode = async (id: string): Promise<boolean> => (await listNodes()).some((node) => node["node-name"] === id);
+
   async function nodeBytes(disk: VolumeDisk): Promise<number | undefined> {
     return (await listNodes()).find((node) => node["node-name"] === nodeOfDisk(disk.name))?.image?.["virtual-size"];
   }
 
-  async function refresh(): Promise<void> {
-    const names = (await listNodes()).flatMap((node) => volumeOfNode(node["node-name"]) ?? []).toSorted();
-    disks = launched.disks.includes(OVERLAY_NAME) ? [OVERLAY_NAME, ...names] : names;
+  /** Returns those of the nodes that have a device. */
+  async function findPlugged(names: readonly string[], nodeOf: (name: string) => string) {
     const plugged = [];
     for (const name of names) {
-      const id = nodeOfDisk(name);
+      const id = nodeOf(name);
       const property = { path: `/machine/peripheral/${id}`, property: "scsi-id" };
       if (await hasDevice(id)) plugged.push({ name, slot: await query(execute, "qom-get", property) });
     }
-    saved = { ...launched.machine.saved, diskSlots: [], ...slotsOf(plugged) };
+    return plugged;
+  }
+
+  // Volumes and images change side by side, and an older answer must not replace a newer one.
+  const inTurn = createQueue();
+  const refresh = (): Promise<void> =>
+    inTurn(async () => {
+      const nodes = (await listNodes()).map((node) => node["node-name"]);
+      const names = nodes.flatMap((node) => volumeOfNode(node) ?? []).toSorted();
+      disks = launched.disks.includes(OVERLAY_NAME) ? [OVERLAY_NAME, ...names] : names;
+      const images = await findPlugged(nodes.filter(isImageDisk), (serial) => serial);
+      const { imageSlots: _launched, ...machine } = launched.machine.saved;
+      saved = {
+        ...{ ...machine, diskSlots: [], ...slotsOf(await findPlugged(names, nodeOfDisk)) },
+        ...imageSlotsOf(images.map(({ name, slot }) => ({ serial: name, slot }))),
+      };
+    });
+
+  async function unplugNode(id: string): Promise<void> {
+    if (await hasDevice(id)) await execute("device_del", { id });
+    // The device gives its node up a moment later.
+    for (let attempt = 1; await hasNode(id); attempt++) {
+      await execute("blockdev-del", { "node-name": id }).catch(async (error: unknown) => {
+        if (attempt === UNPLUG.attempts) throw error;
+        await clock.delay(UNPLUG.pauseMs);
+      });
+    }
+    await refresh();
   }
 
   function slotOf({ name, volume }: VmDisk): number {
@@ -121,17 +160,22 @@ export function createMachineVolumes(launched: InstanceNote, execute: Execute, c
       if (!(await hasDevice(device.id))) await execute("device_add", device);
       await refresh();
     },
-    async unplug(disk) {
-      const id = nodeOfDisk(disk.name);
-      if (await hasDevice(id)) await execute("device_del", { id });
-      // The device gives its node up a moment later.
-      for (let attempt = 1; (await nodeBytes(disk)) !== undefined; attempt++) {
-        await execute("blockdev-del", { "node-name": id }).catch(async (error: unknown) => {
-          if (attempt === UNPLUG.attempts) throw error;
-          await clock.delay(UNPLUG.pauseMs);
-        });
-      }
+    unplug: (disk) => unplugNode(nodeOfDisk(disk.name)),
+    async plugImage(serial, withFiles) {
+      const slot = imageSlotOf(saved.imageSlots ?? [], serial);
+      if (saved.imageSlots?.includes(serial) === true) return slot;
+      if (await hasNode(serial)) await unplugNode(serial);
+      await withFiles(async (base) => {
+        const { node, device } = planImageDevice({ serial, slot, base });
+        await execute("blockdev-add", node);
+        await execute("device_add", device);
+      });
       await refresh();
+      return slot;
+    },
+    async keepImages(serials) {
+      const attached = (await listNodes()).map((node) => node["node-name"]).filter(isImageDisk);
+      for (const serial of attached) if (!serials.includes(serial)) await unplugNode(serial);
     },
   };
 }

@@ -22,7 +22,9 @@ export function descriptionOf({
   image,
   rootResetTimeMs,
 }: Pick<CopyRequest, "project" | "vmName" | "spec" | "image" | "rootResetTimeMs">): VmDescription {
-  return { project, vmName, spec: withoutVolumes(spec), imageDigest: image.digest, rootResetTimeMs };
+  const mainImageDigest = image.programImages?.get("")?.digest ?? image.digest;
+  const images = { imageDigest: image.digest, ...(mainImageDigest !== image.digest && { mainImageDigest }) };
+  return { project, vmName, spec: withoutVolumes(spec), ...images, rootResetTimeMs };
 }
 
 /** If the store is lost, so are the records of volumes. The VM that is adopted then has them as its own disks. */
@@ -30,6 +32,13 @@ export function withoutVolumes(spec: VmSpec): VmSpec {
   const disks = spec.disks.map((disk) => ({ ...disk, volume: undefined }));
   if (spec.volumes.length === 0 && spec.disks.every(isOwn)) return { ...spec, disks };
   return { ...spec, disks, volumes: [], diskCopies: 1, onNodeLoss: "hold" };
+}
+
+/** A running guest has got other programs. Its disks change by their own steps. */
+export function withProgramsOf(before: VmDescription, request: Parameters<typeof descriptionOf>[0]): VmDescription {
+  const next = descriptionOf(request);
+  const { disks, volumes, diskCopies, onNodeLoss } = before.spec;
+  return { ...next, spec: { ...next.spec, disks, volumes, diskCopies, onNodeLoss } };
 }
 
 /** Records a volume that comes or goes between two launches. @param disk undefined: it has gone */
@@ -58,8 +67,8 @@ export async function readLastDescription(directory: VmDirectory): Promise<VmDes
  * DATA_DIRECTORY_UNUSABLE
  */
 export async function writeVmDescription(path: string, description: VmDescription): Promise<void> {
-  const { project, vmName, spec, imageDigest, rootResetTimeMs } = description;
-  const text = `${JSON.stringify({ schemaVersion: SCHEMA_VERSION, project, vmName, imageDigest, rootResetTimeMs, spec }, null, 2)}\n`;
+  const { project, vmName, spec, imageDigest, mainImageDigest, rootResetTimeMs } = description;
+  const text = `${JSON.stringify({ schemaVersion: SCHEMA_VERSION, project, vmName, imageDigest, mainImageDigest, rootResetTimeMs, spec }, null, 2)}\n`;
   const current = await readFile(path, "utf8").catch(() => undefined);
   if (current !== text) await replaceDurableFile(path, text);
 }
@@ -99,12 +108,13 @@ export async function listRootImageDigests(vmsDir: string): Promise<ReadonlySet<
 
 function parseVmDescription(text: string): VmDescription | undefined {
   try {
-    const { project, vmName, imageDigest, spec, rootResetTimeMs } = JSON.parse(text) as Readonly<
+    const { project, vmName, imageDigest, mainImageDigest, spec, rootResetTimeMs } = JSON.parse(text) as Readonly<
       Record<string, unknown>
     >;
     if (typeof project !== "string" || typeof vmName !== "string" || typeof imageDigest !== "string") return undefined;
     const reset = typeof rootResetTimeMs === "number" && { rootResetTimeMs };
-    return { project, vmName, imageDigest, spec: parseVmSpec(spec as VmSpecInput), ...reset };
+    const main = typeof mainImageDigest === "string" && { mainImageDigest };
+    return { project, vmName, imageDigest, ...main, spec: parseVmSpec(spec as VmSpecInput), ...reset };
   } catch {
     return undefined;
   }

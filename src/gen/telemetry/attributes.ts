@@ -155,7 +155,7 @@ export const attributes = {
   "blixard.vm.lease": { type: "string", brief: "The lease that the old guest had.", values: ["copy","node"] },
   "blixard.vm.wait_reason": { type: "string", brief: "What a VM waits for.", values: ["scheduler","suitable_node","node","volume","launch_slot","free_cpu","restart_delay"] },
   "blixard.vm.phase": { type: "string", brief: "Phase of starting a VM.", values: ["placement","image","disks","network","vmm_spawn","kernel_boot","guest_init","guest_ready"] },
-  "blixard.vm.exit_cause": { type: "string", brief: "Why a guest ended.", values: ["shutdown","completed","program_failed","out_of_memory","reboot","reboot_loop","panic","boot_panic","no_bootable_device","crash","killed","host_out_of_memory","watchdog","boot_timeout","liveness_failed","guardian_lost","guardian_stopped","host_shutdown","host_rebooted","fenced","start_failed"] },
+  "blixard.vm.exit_cause": { type: "string", brief: "Why a guest ended.", values: ["shutdown","completed","program_failed","out_of_memory","reboot","reboot_loop","panic","boot_panic","no_bootable_device","crash","killed","host_out_of_memory","watchdog","boot_timeout","liveness_failed","guardian_lost","guardian_stopped","host_shutdown","host_rebooted","fenced","outer_vm_left","start_failed"] },
   "blixard.vm.liveness": { type: "string", brief: "What follows from a failed probe of a liveness check.", values: ["starting","failing","excused","waiting","hung"] },
   "blixard.vm.freeze_outcome": { type: "string", brief: "How the freeze of a guest was over.", values: ["thawed","ended"] },
   "blixard.vm.disk_fault": { type: "string", brief: "Why the host could not write to a disk of the guest.", values: ["disk_full","disk_error"] },

@@ -17,7 +17,7 @@
 export const OLDEST_RELEASE = "0.2.0";
 
 /** This program announces it. A peer that announces none has level 0. */
-export const FEATURE_LEVEL = 17;
+export const FEATURE_LEVEL = 18;
 
 interface UpgradeFeature {
   readonly level: number;
@@ -129,6 +129,12 @@ export const upgradeFeatures = {
     reason:
       "A server of 0.2.0 refuses the times of a ready check in the spec of a group or a job. So a client leaves those of a Compose file out while there is such a server.",
   },
+  programRestarts: {
+    level: 18,
+    since: "0.3.0",
+    reason:
+      "A node of 0.2.0 holds no requests, and takes the main program's image for that of the root disk. Its guardian cannot hide the values of new secrets. So every restart is a boot while there is such a node, or under such a guardian.",
+  },
 } as const satisfies Readonly<Record<string, UpgradeFeature>>;
 
 export type FeatureName = keyof typeof upgradeFeatures;
@@ -148,6 +154,13 @@ export function allServersHave(
   name: FeatureName,
 ): boolean {
   return nodes.every((node) => !node.server || node.removed === true || hasFeature(node, name));
+}
+
+export function allNodesHave(
+  nodes: readonly (UpgradePeer & { readonly removed?: boolean | undefined })[],
+  name: FeatureName,
+): boolean {
+  return nodes.every((node) => node.removed === true || hasFeature(node, name));
 }
 
 /** Versions alone would call the commits between two releases the same. */

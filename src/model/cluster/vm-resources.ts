@@ -8,6 +8,8 @@ import type { Vm, VmIntent } from "../vm/vm.ts";
 
 /** Disks are sparse files. Each counts with the size that the guest sees, because it can grow to it. */
 export function resourcesOf({ spec, imageDiskBytes }: Pick<VmIntent, "spec" | "imageDiskBytes">): NodeResources {
+  // The outer VM has reserved what an inner one uses.
+  if (spec.runsIn) return { vcpus: 0, memoryBytes: 0, diskBytes: 0 };
   return {
     vcpus: spec.vcpus,
     memoryBytes: spec.memoryBytes,

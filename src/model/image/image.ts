@@ -89,6 +89,8 @@ export interface SavedMachine extends GuestProcessor {
   readonly runtime?: GuestRuntime | undefined;
   /** Names the disk at each SCSI target. A store that was recovered may know other ones. */
   readonly diskSlots?: readonly string[];
+  /** Has the serial number of the disk at each SCSI target for the images of programs. A free target has an empty one. */
+  readonly imageSlots?: readonly string[];
 }
 
 /** The devices that not every guest has. */
@@ -104,6 +106,8 @@ export interface GuestDevices {
   readonly vhost: boolean;
   /** The programs of its container image write their output to a port, which is much faster than the serial console. */
   readonly outputPort?: boolean | undefined;
+  /** It has booted with a disk of mounted files. Absent: it cannot change its files, so its settings say that. */
+  readonly filesDisk?: boolean | undefined;
 }
 
 const MACHINE_LIFETIME_YEARS = 6;
@@ -178,7 +182,7 @@ export interface MaterializedImage {
   readonly guestAgent: boolean;
   /** Only a container image has one, unless its disk is damaged or simulated. */
   readonly config?: ImageConfig | undefined;
-  /** The images of a VM's further programs, by their digests. An empty one stands for this image, as it was imported. */
+  /** The images of a VM's further programs, by their digests. An empty one stands for that of the main program. */
   readonly programImages?: ReadonlyMap<string, MaterializedImage>;
   /** The paths of archives of mounted files, by their digests. */
   readonly archivePaths?: ReadonlyMap<string, string>;
@@ -280,9 +284,17 @@ export function furtherImagesOf(
 
 /** The VM's own image comes first. */
 export function allImagesOfVm(
-  vm: Pick<VmAssignment, "project" | "isImageShared" | "spec" | "imageDigest">,
+  vm: Pick<VmAssignment, "project" | "isImageShared" | "spec" | "imageDigest" | "rootImage">,
 ): readonly NamedVersion[] {
-  return [{ name: imageOfVm(vm), digest: vm.imageDigest }, ...furtherImagesOf(vm.project, vm.spec)];
+  const root = vm.rootImage === undefined ? [] : [rootVersionOf(vm)];
+  return [{ name: imageOfVm(vm), digest: vm.imageDigest }, ...root, ...furtherImagesOf(vm.project, vm.spec)];
+}
+
+/** The image below the VM's root disk. */
+export function rootVersionOf(vm: Parameters<typeof allImagesOfVm>[0]): NamedVersion {
+  const { project, rootImage: root } = vm;
+  if (root === undefined) return { name: imageOfVm(vm), digest: vm.imageDigest };
+  return { name: qualifiedName({ project: root.isShared ? SHARED : project, name: root.name }), digest: root.digest };
 }
 
 /** Returns the images of all settings that the VM holds. They must not be deleted. */

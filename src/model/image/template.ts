@@ -43,6 +43,14 @@ export function refuseTemplateOfPrograms(vmName: string, { programs }: Pick<VmSp
   );
 }
 
+/** A template has only one disk. @throws BlixardError TEMPLATE_UNSUPPORTED */
+export function refuseTemplateOnOtherRoot({ name, rootImage }: Pick<VmIntent, "name" | "rootImage">): void {
+  if (rootImage === undefined) return;
+  throw new BlixardError("TEMPLATE_UNSUPPORTED", `VM ${name} has got its image without a new root disk`, {
+    hint: "Make the template from a new VM with that image.",
+  });
+}
+
 /** The state of a saved guest's devices is small. It includes the contents of ROMs and of video memory. */
 export const MAXIMUM_DEVICE_BYTES = 256 * 2 ** 20;
 

@@ -11,7 +11,7 @@ import { invalid, parseImageName } from "../names.ts";
 import { templateNotFound } from "../not-found.ts";
 import { SHARED } from "../project.ts";
 import { checkSecretReferences } from "../secret/vm-secrets.ts";
-import type { VmIntent, VmSettings } from "../vm/vm.ts";
+import type { RootImage, VmIntent, VmSettings } from "../vm/vm.ts";
 import type { VmSpecValues } from "../vm/vm-fields.ts";
 import {
   completeVmSpec,
@@ -35,10 +35,13 @@ export interface NewVmSpecInput {
   readonly template?: string | undefined;
 }
 
-export interface NewVm extends Pick<
-  VmIntent,
-  "appliedFrom" | "valueSources" | "restoreJobId" | "secretVersions" | "owner"
-> {
+export interface RestoredRoot {
+  /** The VM gets a root disk that exists already, and that lies on another image than its own. */
+  readonly root?: { readonly image: RootImage; readonly diskBytes: number } | undefined;
+}
+
+export interface NewVm
+  extends RestoredRoot, Pick<VmIntent, "appliedFrom" | "valueSources" | "restoreJobId" | "secretVersions" | "owner"> {
   readonly project: string;
   readonly name: string;
   readonly spec: VmSpecValues;
@@ -118,6 +121,10 @@ export function newIntent(id: string, request: NewVm, image: ImageManifest | und
     project,
     name,
     ...fitToImage(request.spec, image),
+    ...(request.root && {
+      rootImage: request.root.image,
+      imageDiskBytes: Math.max(request.root.diskBytes, request.spec.diskSizeBytes),
+    }),
     desiredState,
     generation: 1,
     restartGeneration: 0,

@@ -1,6 +1,8 @@
 /** A liveness check ends a guest that hangs, so that the restart policy can start it again. Pure. */
 import { invalid } from "../names.ts";
 import { LOST_VALUE } from "../secret/lost-settings.ts";
+import { MAIN_PROGRAM } from "../program-names.ts";
+import { type ProgramControl, stoppedProgramsOf } from "../vm/program-restart.ts";
 
 /**
  * - `starting`: the check has not passed yet, and the program still has time to start.
@@ -33,6 +35,14 @@ export interface LivenessSettings {
 /** A lost command would fail, and end a guest that cannot start again. */
 export function hasLivenessCheck({ livePort, liveCommand }: LivenessSettings): boolean {
   return livePort !== 0 || (liveCommand !== "" && liveCommand !== LOST_VALUE);
+}
+
+/** The check is that of the main program, which a user may have stopped. */
+export function isWatchedForLiveness(vm: {
+  readonly spec: LivenessSettings;
+  readonly programControl?: ProgramControl | undefined;
+}): boolean {
+  return hasLivenessCheck(vm.spec) && !stoppedProgramsOf(vm).includes(MAIN_PROGRAM);
 }
 
 export function liveTimeoutOf({ liveTimeoutMs }: Pick<LivenessSettings, "liveTimeoutMs">): number {

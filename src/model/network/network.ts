@@ -47,6 +47,8 @@ export interface NetworkMember {
   readonly nextNodeId: string | undefined;
   /** The services that send it new connections: they select it, it is ready, and it passes their checks or is their last resort. */
   readonly serviceIds: readonly string[];
+  /** One of its programs restarts, and the requests of these services wait for that unless another VM serves. */
+  readonly awaitingServiceIds?: readonly string[];
   readonly isReady?: boolean;
   /** Its guest has ended, and no new one has started yet. */
   readonly hasEnded?: boolean;

@@ -6,6 +6,7 @@ import type { VmPlacement } from "../vm/vm-placement.ts";
 import type { NetworkMember, NetworkService } from "./network.ts";
 import { selects } from "./plan-connection.ts";
 import { PUBLISHER_LABEL } from "./publication.ts";
+import { owesBoot } from "../vm/program-restart.ts";
 
 export const NOT_CHECKED_YET = "its check has not run yet";
 export const CONNECTION_REFUSED = "connection refused";
@@ -25,6 +26,8 @@ export interface MemberHealth {
   readonly hasMoved: boolean;
   /** Its guest has ended, and no new one has started yet. */
   readonly hasEnded: boolean;
+  /** One of its programs restarts, so requests wait for it unless another VM serves. */
+  readonly isHeld: boolean;
 }
 
 /** What the node of a VM tells other nodes directly. */
@@ -37,7 +40,7 @@ export type ReportedHealth = Pick<
 
 /** The node of a VM knows these parts, too. */
 interface JudgedVm extends Pick<Vm, "status"> {
-  readonly intent: Pick<Vm["intent"], "desiredState" | "restartGeneration">;
+  readonly intent: Pick<Vm["intent"], "desiredState" | "restartGeneration" | "programControl">;
   readonly placement: Pick<VmPlacement, "nodeId" | "epoch" | "isLeaving" | "migration"> | undefined;
 }
 
@@ -45,14 +48,15 @@ interface JudgedVm extends Pick<Vm, "status"> {
 export function healthOf({ intent, placement, status }: JudgedVm): MemberHealth {
   const { checks = [] } = status;
   const isEnding = placement?.isLeaving === true || status.state === "stopping" || status.reason === DRAINING;
-  const staysUp =
-    !isEnding && intent.desiredState === "running" && status.observedRestartGeneration >= intent.restartGeneration;
+  const staysUp = !isEnding && intent.desiredState === "running" && !owesBoot(intent, status);
+  const isHeld = staysUp && status.state === "running" && status.programRestart?.holdsRequests === true;
   // Between two nodes, the guest is halted for a moment. Connections wait for it, and need not be refused.
   const isMoving = status.state === "migrating" || status.reason === GUEST_SENT;
   const isDown = (status.state === "stopped" || status.state === "failed") && status.epoch === placement?.epoch;
   return {
-    isReady: staysUp && placement?.nodeId !== undefined && (status.state === "running" || isMoving),
+    isReady: staysUp && !isHeld && placement?.nodeId !== undefined && (status.state === "running" || isMoving),
     staysUp,
+    isHeld,
     passingServiceIds: checks.filter(({ isPassing }) => isPassing).map(({ serviceId }) => serviceId),
     failingServiceIds: checks.filter(({ isPassing }) => !isPassing).map(({ serviceId }) => serviceId),
     busyServiceIds: checks.filter(({ timedOut }) => timedOut).map(({ serviceId }) => serviceId),
@@ -69,13 +73,21 @@ export function serves(
   served: readonly Pick<NetworkService, "id" | "check">[] = [],
 ): boolean {
   // The VM's own ports answer while it boots. They may be the only way into a guest that never becomes ready.
-  if (member.labels[PUBLISHER_LABEL] === id) return member.staysUp;
+  if (member.labels[PUBLISHER_LABEL] === id) return member.staysUp && !member.isHeld;
   if (member.labels[GROUP_LABEL] === id) return servesGroup(member);
   if (!member.isReady || !selects(selector, member.labels)) return false;
   if (check === undefined || member.passingServiceIds.includes(id)) return true;
   if (member.failingServiceIds.includes(id)) return false;
   // Otherwise, a service that gets a check or another name would have no VM until the first results.
   return member.hasMoved || served.some((earlier) => earlier.id === id || hasSameContent(earlier.check, check));
+}
+
+/** The service's requests wait for such a VM while no other one serves. */
+export function isAwaited(
+  { id, selector }: Pick<NetworkService, "id" | "selector">,
+  { isHeld, labels }: Pick<MemberHealth, "isHeld"> & { readonly labels: Readonly<Record<string, string>> },
+): boolean {
+  return isHeld && (labels[PUBLISHER_LABEL] === id || labels[GROUP_LABEL] === id || selects(selector, labels));
 }
 
 /** Returns whether a member gets the connections to the name of its group. */
@@ -125,6 +137,7 @@ export function whyNotServing(service: Pick<NetworkService, "id" | "selector" | 
   const health = healthOf(vm);
   if (serves(service, { ...health, labels: vm.intent.spec.labels })) return "";
   const { state, checks } = vm.status;
+  if (health.isHeld) return `${NOT_READY}restarting a program`;
   if (!health.isReady) return NOT_READY + (state === "running" || state === "migrating" ? "about to stop" : state);
   const result = checks?.find(({ serviceId }) => serviceId === service.id);
   if (result === undefined) return NOT_CHECKED_YET;

@@ -3,7 +3,8 @@ import type { NetworkService } from "./network.ts";
 import { healthOf, NOT_CHECKED_YET, whyNotServing } from "./service-members.ts";
 import { isBeingDeleted } from "../vm/vm-intent.ts";
 import { CHECK_FAILS, UNHEALTHY, type Vm, type VmStatus } from "../vm/vm.ts";
-import { failsLiveness, hasLivenessCheck } from "../liveness/liveness.ts";
+import { failsLiveness, isWatchedForLiveness } from "../liveness/liveness.ts";
+import { whyProgramsAreNotReady } from "../vm/program-restart.ts";
 
 /** A new VM has proved that it works when it has served for this long. */
 export const STEADY_MS = 10_000;
@@ -43,6 +44,8 @@ export function standingOf(vm: Vm, services: readonly NetworkService[]): Standin
   if (!staysUp || state === "paused")
     return { phase: "interrupted", problem: `it is ${state === "running" ? "about to stop" : state}` };
   if (!isReady && (state === "stopped" || state === "failed")) return { phase: "down", problem: message };
+  const ofPrograms = state === "running" ? whyProgramsAreNotReady(vm) : undefined;
+  if (ofPrograms !== undefined) return { phase: "starting", problem: ofPrograms };
   if (!isReady) return { phase: "starting", problem: failsCheck(vm.status) ? message : "it is starting" };
   const problems = services.map((service) => whyNotServing(service, vm)).filter((problem) => problem !== "");
   const failure = problems.find((problem) => problem !== NOT_CHECKED_YET);
@@ -63,7 +66,7 @@ export function failsCheck({ state, reason }: VmStatus): boolean {
 function standingByLiveness({ intent, status }: Vm): Standing {
   const { liveness, state, migrationPauseMs } = status;
   const hasBootedHere = state === "running" && migrationPauseMs === undefined;
-  if (liveness === undefined && hasBootedHere && hasLivenessCheck(intent.spec))
+  if (liveness === undefined && hasBootedHere && isWatchedForLiveness(intent))
     return { phase: "starting", problem: "its liveness check has not run yet" };
   if (liveness?.state !== "starting" && !failsLiveness(status)) return { phase: "serving", problem: "" };
   const isOver = liveness?.state === "waiting" || liveness?.state === "hung";

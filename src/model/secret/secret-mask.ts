@@ -6,7 +6,7 @@ import type { Steps } from "#base/turns.ts";
 import { SHORTEST_DISTINCTIVE_LENGTH } from "./ordinary-words.ts";
 import { PieceSearch } from "./piece-search.ts";
 import type { SecretValues } from "./vm-secrets.ts";
-import { WordSearch } from "./word-search.ts";
+import { MAXIMUM_WORDS_BYTES, WordSearch } from "./word-search.ts";
 
 export const LONGEST_PIECE_BYTES = 200;
 const MAXIMUM_PIECES_OF_VALUE = 512;
@@ -15,24 +15,31 @@ const MAXIMUM_PIECES_BYTES = 128 * 1024;
 const STEP_BYTES = 64 * 1024;
 
 export class SecretMask {
-  readonly #search: PieceSearch | undefined;
-  readonly #words: WordSearch | undefined;
+  #search: PieceSearch | undefined;
+  #words: WordSearch | undefined;
+  #known: { readonly pieces: readonly string[]; readonly words: readonly string[] } = { pieces: [], words: [] };
 
   /**
    * @param values are hidden wherever they appear
    * @param words are hidden only where they stand as a password
    */
   constructor(values: SecretValues = {}, words: readonly string[] = []) {
-    if (words.length > 0) this.#words = new WordSearch(words.map((word) => Buffer.from(word).toString("latin1")));
+    this.add(values, words);
+  }
+
+  /** A program that is being replaced may still print the earlier ones. So those stay hidden, as far as there is room. */
+  add(values: SecretValues, newWords: readonly string[] = []): void {
     // The first pieces of all values come first, so that a long file does not displace a password.
     const ranked = Object.values(values)
       .flatMap((value) => [...piecesOf(value).take(MAXIMUM_PIECES_OF_VALUE).toArray().entries()])
       .toSorted(([one], [other]) => one - other);
-    let bytes = 0;
-    const pieces = [...new Set(ranked.map(([, piece]) => piece))]
-      .filter(({ length }) => (bytes += length) <= MAXIMUM_PIECES_BYTES)
-      .map((piece) => Buffer.from(piece, "latin1"));
-    this.#search = pieces.length === 0 ? undefined : new PieceSearch(pieces);
+    const pieces = takeFirst([...ranked.map(([, piece]) => piece), ...this.#known.pieces], MAXIMUM_PIECES_BYTES);
+    const asBytes = newWords.map((word) => Buffer.from(word).toString("latin1"));
+    const words = takeFirst([...asBytes, ...this.#known.words], MAXIMUM_WORDS_BYTES);
+    this.#known = { pieces, words };
+    this.#words = words.length === 0 ? undefined : new WordSearch(words);
+    this.#search =
+      pieces.length === 0 ? undefined : new PieceSearch(pieces.map((piece) => Buffer.from(piece, "latin1")));
   }
 
   get isEmpty(): boolean {
@@ -69,6 +76,12 @@ export class SecretMask {
     for (const [start, end] of this.#words?.find(original.toString("latin1")) ?? []) masked.fill("*", start, end);
     return this.#search === undefined ? masked : hide(this.#search, original, masked);
   }
+}
+
+/** Returns the first distinct texts that fit. Each character stands for one byte. */
+function takeFirst(texts: readonly string[], maximumBytes: number): readonly string[] {
+  let bytes = 0;
+  return [...new Set(texts)].filter(({ length }) => (bytes += length) <= maximumBytes);
 }
 
 /** Each line is searched by itself, because terminals change line breaks, and loggers indent lines or escape the breaks. */

@@ -105,12 +105,14 @@ export function isWithin(inner: string, outer: string): boolean {
   return `${inner}/`.startsWith(`${outer}/`);
 }
 
-type MountSettings = Partial<Pick<VmSpecValues, "volumes" | "disks" | "tmpfs" | "programs" | "files">>;
+type MountSettings = Partial<
+  Pick<VmSpecValues, "volumes" | "borrowedVolumes" | "disks" | "tmpfs" | "programs" | "files">
+>;
 
 /** The keys are the names of the programs. */
 export function mountsOfPrograms(settings: MountSettings): ReadonlyMap<string, readonly DataMount[]> {
   const { volumes = [], disks = [], tmpfs = [], programs = [] } = settings;
-  const all = [...namedVolumes(volumes), ...disks];
+  const all = [...namedVolumes([...volumes, ...(settings.borrowedVolumes ?? [])]), ...disks];
   function storageOf(name: string): Storage | undefined {
     const own = disks.find((disk) => disk.name === name);
     return own === undefined

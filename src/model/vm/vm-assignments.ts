@@ -162,6 +162,8 @@ export function planRequest(vm: Pick<Vm, "intent" | "placement">, cause: TraceCo
     isImageShared: intent.isImageShared,
     imageDiskBytes: intent.imageDiskBytes,
     rootResetTimeMs: intent.rootResetTimeMs,
+    ...(intent.rootImage && { rootImage: intent.rootImage }),
+    ...(intent.programControl && { programControl: intent.programControl }),
     ...(intent.secretVersions && { secretVersions: intent.secretVersions }),
     ...(intent.release?.earlier && { keepsPreviousRoot: true }),
     ...((intent.owner ?? intent.release)?.mustPassCheck && { mustPassCheck: true }),
@@ -176,7 +178,7 @@ export function givesUpMemory({ operationKind, owesRestart }: VmRequest): boolea
 /** Tells a node to give up a VM that it has reported as an orphan. A node can report any ID, so it gets no settings. */
 export function planRecall(intent: VmIntent, placement: VmPlacement, nodeId: string): VmAssignment {
   const request = planRequest({ intent, placement }, newestOperation(intent).trace);
-  const unknown = { spec: unknownSpec, imageDigest: "", secretVersions: undefined };
+  const unknown = { spec: unknownSpec, imageDigest: "", rootImage: undefined, secretVersions: undefined };
   return { ...request, ...partOf(placement, nodeId, placement.epoch), ...unknown, force: true };
 }
 

@@ -31,6 +31,8 @@ export const vmExitCauses = [
   "host_rebooted",
   /** The node had lost contact with the cluster, and the VM may run on another one. */
   "fenced",
+  /** The program ran in the guest of another VM, which has ended or moved. See `inner-vm.ts`. */
+  "outer_vm_left",
   "start_failed",
 ] as const;
 export type VmExitCause = (typeof vmExitCauses)[number];
@@ -123,6 +125,11 @@ export const exitMeanings: Readonly<Record<VmExitCause, ExitMeaning>> = {
     message: "the node had lost the cluster and ended the guest, which may run elsewhere",
     errorCode: undefined,
   },
+  outer_vm_left: {
+    reason: "outer_vm_left",
+    message: "the VM in which the program ran has stopped, restarted or moved",
+    errorCode: undefined,
+  },
   start_failed: { reason: "start_failed", message: "the guest could not be started", errorCode: "HYPERVISOR_FAILED" },
 };
 
@@ -151,6 +158,7 @@ const blamelessCauses: ReadonlySet<VmExitCause> = new Set([
   "host_shutdown",
   "host_rebooted",
   "fenced",
+  "outer_vm_left",
   "start_failed",
 ]);
 

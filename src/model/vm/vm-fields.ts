@@ -24,6 +24,7 @@ import { parseVmNetwork } from "./vm-network.ts";
 import { parseVmPrograms } from "./vm-programs.ts";
 import type { WithMarks } from "../secret/credential-marks.ts";
 import { parseVmSecrets } from "../secret/vm-secrets.ts";
+import { innerVmFields } from "./inner-vm-fields.ts";
 
 const MEBIBYTE = 1024 ** 2;
 const TEBIBYTE = 1024 ** 4;
@@ -176,6 +177,7 @@ export const vmFields = {
     option: "program",
     parse: parseVmPrograms,
   },
+  ...innerVmFields,
   network: {
     kind: "network",
     title: "Network",

@@ -22,6 +22,8 @@ export interface IntentOperation extends VmOperation {
   readonly force: boolean;
   /** A deletion skips the trash. */
   readonly purge?: boolean | undefined;
+  /** It tells requests apart that differ only in the programs that they name. */
+  readonly scope?: string | undefined;
 }
 
 export function isBeingDeleted({ desiredState }: VmIntent): boolean {
@@ -57,7 +59,7 @@ export function heldSettings<T extends Pick<VmIntent, "pending" | "release">>(vm
 export function settingsOf(from: VmSettings): Required<VmSettings> {
   const { spec, imageDigest, isImageShared, imageDiskBytes, isNodeLossDefault, rootResetTimeMs, secretVersions } = from;
   const image = { imageDigest, isImageShared, imageDiskBytes, hasImageVolumes: from.hasImageVolumes };
-  return { spec, ...image, isNodeLossDefault, rootResetTimeMs, secretVersions };
+  return { spec, ...image, isNodeLossDefault, rootResetTimeMs, rootImage: from.rootImage, secretVersions };
 }
 
 /** Its guest is not fenced. If its node never got the restart, it would run twice. */
@@ -74,6 +76,7 @@ export function withPendingSettings(intent: VmIntent, before: VmIntent): VmInten
     ...intent,
     ...pending,
     ...(intent.hasImageVolumes && { hasImageVolumes: pending.hasImageVolumes }),
+    ...(intent.rootImage && { rootImage: pending.rootImage }),
     pending: undefined,
     restartGeneration: before.restartGeneration + 1,
   };
@@ -90,7 +93,7 @@ export function withPendingSettings(intent: VmIntent, before: VmIntent): VmInten
  * @throws BlixardError VM_STATE_CONFLICT, DELETION_PROTECTED
  */
 export function planIntentChange(current: VmIntent, operation: IntentOperation): VmIntent {
-  const { force, purge = false, ...kept } = operation;
+  const { force, purge = false, scope: _scope, ...kept } = operation;
   const asksForMore = (force && !current.force) || (purge && !isPurged(current));
   if (operation.kind === "delete" && isBeingDeleted(current) && !asksForMore) return current;
   const suspension = suspensionAfter(current, operation);
@@ -142,6 +145,7 @@ export function changeSettings(
     ...current,
     ...settings,
     ...(current.hasImageVolumes && { hasImageVolumes: settings.hasImageVolumes }),
+    ...(current.rootImage && { rootImage: settings.rootImage }),
     ...(forgetsRelease && { release: undefined }),
     ...(canExpire(settings) && !canExpire(current) && { lifetimeSetTimeMs: Math.round(operation.timeMs) }),
     ...(current.release?.state === "waiting" && { release: withRoomOf(current.release, settings) }),

@@ -77,6 +77,14 @@ export function parseVmPrograms(value: unknown, field: string): readonly VmProgr
   return programs.toSorted((left, right) => (left.name < right.name ? -1 : 1));
 }
 
+/** Returns each name once, in order. @throws BlixardError INVALID_ARGUMENT */
+export function parseProgramNames(names: readonly string[] = [], field: string): readonly string[] {
+  const distinct = [...new Set(names)];
+  if (distinct.length > MAXIMUM_PROGRAMS + 1)
+    throw invalid(field, `${distinct.length} programs are too many`, `A VM has at most ${MAXIMUM_PROGRAMS + 1}.`);
+  return distinct.map((name) => parseProgramName(name, field) ?? MAIN_PROGRAM).toSorted();
+}
+
 function parseProgram(value: unknown, field: string): VmProgram {
   if (typeof value !== "object" || value === null || Array.isArray(value)) {
     throw invalid(field, `${describe(value)} is not a program`, "Give its name and its settings.");

@@ -20,6 +20,7 @@ import { splitProgram, splitTarget } from "../program-names.ts";
 import { checkStartOrder, checkProgramMounts } from "./vm-programs.ts";
 import { parseCredentialMarks, type WithMarks } from "../secret/credential-marks.ts";
 import { checkSecretReferences, hasSecrets, namesSecret } from "../secret/vm-secrets.ts";
+import { completeInnerSpec } from "./inner-vm.ts";
 
 /** One command creates at most this many equal VMs with numbered names. */
 export const MAXIMUM_COUNT = 1000;
@@ -87,7 +88,8 @@ interface SpecContext {
  * Applies the rules between fields and fills in dependent defaults.
  * @throws BlixardError INVALID_ARGUMENT if the VM could lose data without the user's consent
  */
-export function completeVmSpec(values: VmSpecValues, context: SpecContext, field = "spec"): VmSpec {
+export function completeVmSpec(given: VmSpecValues, context: SpecContext, field = "spec"): VmSpec {
+  const values = completeInnerSpec(given, field);
   requireReachablePort(values, field);
   checkLivenessSettings(values, field);
   if (values.readyCommand !== "" && values.guestAgent === false) {
@@ -242,7 +244,7 @@ export function refuseHoldWithCopies({ onNodeLoss }: VmSpecInput, diskCopies: nu
   );
 }
 
-const newerFieldNames = [...containerFieldNames, "programs"] as const;
+const newerFieldNames = [...containerFieldNames, "programs", "runsIn"] as const;
 
 function refuseContainerSettings(values: VmSpecValues, field: string): void {
   const given = (["environment", "entrypoint", "command", "user", "shmSizeBytes", ...newerFieldNames] as const).find(

@@ -14,6 +14,7 @@ import type { PublishedPort } from "./vm-network.ts";
 import type { CopyLimits, VmDiskCopy, VmMigration, VmPlacement } from "./vm-placement.ts";
 import type { SecretVersions } from "../secret/vm-secrets.ts";
 import type { GuestRuntime } from "../image/runtime-version.ts";
+import type { ProgramChange, ProgramControl, ProgramRestart } from "./program-restart.ts";
 
 export const vmStates = [
   "pending",
@@ -64,6 +65,8 @@ export interface VmOperation {
   readonly timeMs: number;
   /** Names the caller as the audit log does. It is empty if the request had no caller. */
   readonly caller: string;
+  /** A restart has only these effects, and needs no boot. */
+  readonly programs?: ProgramChange | undefined;
 }
 
 export interface SnapshotEvent {
@@ -90,8 +93,16 @@ export interface VmSettings {
    * it also grows after the store was restored. Absent: never.
    */
   readonly rootResetTimeMs?: number | undefined;
+  /** The main program has got its image without a boot, so the root disk still lies on this other one. */
+  readonly rootImage?: RootImage | undefined;
   /** The guest gets these values of the secrets in `spec`. It is absent if there are none. */
   readonly secretVersions?: SecretVersions | undefined;
+}
+
+export interface RootImage {
+  readonly name: string;
+  readonly digest: string;
+  readonly isShared: boolean;
 }
 
 /** The leader has created a VM for this object, and deletes it when the object no longer needs it. */
@@ -125,6 +136,8 @@ export interface VmRelease {
   readonly predecessor?: { readonly startTimeMs: number; readonly endTimeMs: number } | undefined;
   /** The VM has served with these. They are kept only while the new ones prove themselves. */
   readonly earlier?: VmSettings | undefined;
+  /** The programs of `earlier` had these revisions, at this restart generation. */
+  readonly earlierPrograms?: ProgramControl | undefined;
   /** `earlier` names this fixed address. */
   readonly earlierAddress?: VmIntent["networkAddress"];
   /** The guest's last failure before the release has this time. The clocks of two nodes could not tell that. */
@@ -167,6 +180,7 @@ export interface VmIntent extends VmSettings {
   /** The guest has started with the other settings. These replace them when a user starts or restarts the VM. */
   readonly pending?: VmSettings | undefined;
   readonly release?: VmRelease | undefined;
+  readonly programControl?: ProgramControl | undefined;
   /** Its last release has succeeded at this time. */
   readonly provedTimeMs?: number | undefined;
   /**
@@ -269,6 +283,8 @@ export interface VmRequest {
   readonly isImageShared?: boolean | undefined;
   readonly imageDiskBytes: number;
   readonly rootResetTimeMs?: number | undefined;
+  readonly rootImage?: RootImage | undefined;
+  readonly programControl?: ProgramControl | undefined;
   readonly secretVersions?: SecretVersions | undefined;
   /** The VM may return to its earlier settings, so the node keeps the root disk that it had with them. */
   readonly keepsPreviousRoot?: boolean | undefined;
@@ -343,6 +359,10 @@ export interface VmStatus {
   readonly cpuLimitWarning?: string | undefined;
   /** These are the last failures since the present guest was ready. The newest comes first. */
   readonly programFailures?: readonly ProgramFailure[] | undefined;
+  /** The programs of its guest can be restarted and replaced without a boot. */
+  readonly acceptsPlans?: boolean | undefined;
+  /** It is absent if no program was restarted since the guest has booted or moved. */
+  readonly programRestart?: ProgramRestart | undefined;
   /** The guest was halted for this long when it migrated to this node. */
   readonly migrationPauseMs?: number | undefined;
   readonly readiness: ReadinessSource | undefined;
@@ -421,7 +441,10 @@ export interface VmDescription {
   readonly project: string;
   readonly vmName: string;
   readonly spec: VmSpec;
+  /** The root disk lies on this image. */
   readonly imageDigest: string;
+  /** The main program runs from this other one. */
+  readonly mainImageDigest?: string | undefined;
   readonly rootResetTimeMs?: number | undefined;
 }
 

@@ -27,6 +27,7 @@ import {
   planUploadTimeout,
 } from "./body-filter.ts";
 import { planForwarding, planForwardingWithTrust } from "./plan-forwarding.ts";
+import { HOLD_SCRIPT, planHold } from "./plan-hold.ts";
 import { planRepeats } from "./plan-repeats.ts";
 import { planRecording, planTracing, SAMPLE_RATE } from "./plan-telemetry.ts";
 import type { ProxyService } from "./proxy-goal.ts";
@@ -121,7 +122,7 @@ function answer(status: number, text: string): string {
 }
 
 export function planScript({ clientTimeoutMs }: ProcessSettings): string {
-  return planBodyFilterScript({ clientTimeoutMs, texts: TEXTS });
+  return planBodyFilterScript({ clientTimeoutMs, texts: TEXTS }) + HOLD_SCRIPT;
 }
 
 /** Returns the sections that do not depend on the cluster's objects. */
@@ -333,12 +334,14 @@ export function planBackend(
       ...patience,
       `tcp-request content ${count}`,
       `tcp-request content reject if ${isOverLimit}`,
+      ...planHold(backend),
     ]);
   }
   return section(`backend ${name} from http`, [
     ...patience,
     `http-request ${count}${isPatient ? "" : ` if { be_conn gt ${uncountedRequests} }`}`,
     `http-request deny deny_status 429 if ${isOverLimit}`,
+    ...planHold(backend),
     // A stream of gRPC may be silent for long, and its client has a deadline.
     `http-request set-timeout server ${routeField("timeout")}${protocol === "http2" ? ` unless ${IS_GRPC}` : ""}`,
     ...planUploadTimeout(IS_GRPC, settings.clientTimeoutMs),

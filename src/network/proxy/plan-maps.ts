@@ -11,7 +11,7 @@ import { perHost } from "#model/network/match-route.ts";
 import { CHALLENGE_PATH } from "./plan-configuration.ts";
 import { hexPrefixesOf } from "./plan-forwarding.ts";
 import type { ProxyEntrance, ProxyGoal } from "./proxy-goal.ts";
-import { OWNERS_MAP, ROUTES_MAP } from "./proxy-names.ts";
+import { HELD_MAP, OWNERS_MAP, ROUTES_MAP } from "./proxy-names.ts";
 import { balancersKeyOf, toHttps, toOwnAnswer, toService, toUrl } from "./route-value.ts";
 
 export interface ServedCertificate {
@@ -68,6 +68,7 @@ export function planMaps(goal: ProxyGoal): ProxyMaps {
     maps: new Map([
       [OWNERS_MAP, owners],
       [ROUTES_MAP, routes],
+      [HELD_MAP, new Map(goal.services.flatMap(({ id, isHeld }) => (isHeld ? [[id, "1"] as const] : [])))],
     ]),
     certificates: [...hostsByPem].flatMap(([pem, all]) =>
       [...Map.groupBy([...all].toSorted(), (_, index) => Math.floor(index / HOSTS_PER_LINE)).values()].map((hosts) => ({

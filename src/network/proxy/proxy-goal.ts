@@ -31,6 +31,8 @@ const serviceSchema = z.object({
   isFloating: z.boolean(),
   /** All its VMs are moving to other nodes, so none may answer for a while. */
   isMoving: z.optional(z.boolean()),
+  /** It has no VM now, but one is back when a program has restarted. */
+  isHeld: z.optional(z.boolean()),
   listeners: z.array(z.object({ hostAddress: z.ipv4(), hostPort: port, targetPort: port, isFloating: z.boolean() })),
   members: z.array(z.object({ id: word, address: z.ipv4() })),
 });
@@ -127,6 +129,7 @@ export function planGoal(objects: ProxyObjects): { goal: ProxyGoal; problems: re
       const ready = members.values().filter(({ serviceIds }) => serviceIds.includes(service.id));
       // HAProxy notices a dead node only when it connects, and would go on using the connections that it has.
       const reachable = [...preferReachable(ready, blockedNodeIds)];
+      const isAwaited = ({ awaitingServiceIds }: NetworkMember) => awaitingServiceIds?.includes(service.id) === true;
       const used = {
         ...service,
         project: network.project,
@@ -134,6 +137,7 @@ export function planGoal(objects: ProxyObjects): { goal: ProxyGoal; problems: re
         isFloating: [service, ...itsRoutes].some(({ floatingAddress }) => floatingAddress !== undefined),
         listeners,
         isMoving: reachable.length > 0 && reachable.every(({ nextNodeId }) => nextNodeId !== undefined),
+        ...(reachable.length === 0 && members.values().some(isAwaited) && { isHeld: true }),
         members: reachable,
       };
       goal.services.push(...accept(serviceSchema, used, `service ${service.name}`, network.id));

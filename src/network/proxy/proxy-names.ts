@@ -16,6 +16,8 @@ export interface BackendName {
 export const ROUTES_MAP = "routes.map";
 /** The project of each name that a TLS client can ask for. */
 export const OWNERS_MAP = "owners.map";
+/** The IDs of the services whose requests wait for a VM. */
+export const HELD_MAP = "held.map";
 export const CERTIFICATE_LIST = "certificates.list";
 
 /** A replaced process passes requests to the serving one through this backend. */

@@ -20,7 +20,7 @@ import { planCommands, type ProcessState, type ServerState } from "./plan-comman
 import { SUCCESSOR_PORT } from "./plan-configuration.ts";
 import type { Part, ProxyPlan } from "./plan-proxy.ts";
 import type { ReplacedProcess } from "./plan-replacement.ts";
-import { CERTIFICATE_LIST, OWNERS_MAP, parseBackendName, ROUTES_MAP } from "./proxy-names.ts";
+import { CERTIFICATE_LIST, HELD_MAP, OWNERS_MAP, parseBackendName, ROUTES_MAP } from "./proxy-names.ts";
 
 const partsSchema = z.record(
   z.string(),
@@ -215,13 +215,17 @@ export class ProxyProcess {
         .split("\n")
         .flatMap((line) => (/^(#|$)/.test(line) ? [] : [line.split(" ")]));
     const has = (prefix: string, names = this.boundFrontends): boolean => names.some((name) => name.startsWith(prefix));
-    const readMap = async (name: string) =>
-      [name, new Map((await read(`show map ${name}`)).map(([, key = "", value = ""]) => [key, value]))] as const;
+    const readMap = async (name: string) => {
+      // A process of an earlier release may lack the map, and says so in a sentence.
+      const entries = (await read(`show map ${name}`)).filter(([address = ""]) => address.startsWith("0x"));
+      return [name, new Map(entries.map(([, key = "", value = ""]) => [key, value]))] as const;
+    };
     const [open, servers, list, ...maps] = await Promise.all([
       this.readOpenFrontends(),
       read("show servers state"),
       has("https:") ? read(`show ssl crt-list ${CERTIFICATE_LIST}`) : [],
       ...[...(has("https:") ? [OWNERS_MAP] : []), ...(has("http") ? [ROUTES_MAP] : [])].map(readMap),
+      ...(Object.keys(this.#record.backends).length > 0 ? [readMap(HELD_MAP)] : []),
     ]);
     const backends = new Map(Object.keys(this.#record.backends).map((name) => [name, new Map<string, ServerState>()]));
     for (const [, backend = "", , name = "", address = "", , adminState] of servers) {

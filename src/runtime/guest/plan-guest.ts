@@ -43,6 +43,8 @@ export interface GuestInput {
   readonly stopped?: readonly string[] | undefined;
   /** These further programs run once, for a job or a user. The guest does not depend on them. */
   readonly runs?: readonly string[] | undefined;
+  /** A run has the modes of its own VM's secrets. */
+  readonly secretModesOfRuns?: ReadonlyMap<string, readonly string[]> | undefined;
   /** The programs get no patience for their ready checks. */
   readonly mustPassCheck?: boolean | undefined;
   /** The VM is the run of a job. */
@@ -111,7 +113,7 @@ function planProgram(input: GuestInput, program: Program, telemetryPorts: readon
     rules: programRulesOf(roleOf(input, name), program.restartPolicy),
     ready: runsOnce ? { ...ready, schedule: AT_ONCE, scheduleWithNewData: AT_ONCE } : ready,
     live: planLiveness(checked),
-    secrets: { root, user, modes: spec.secretModes },
+    secrets: { root, user, modes: secretModesOf(input, name) },
   };
 }
 
@@ -125,7 +127,7 @@ function withInit(program: Program, image: ImageConfig): readonly string[] {
 
 function roleOf(input: GuestInput, name: string): ProgramRole {
   if (name !== MAIN_PROGRAM) return isRun(input, name) ? "run" : "further";
-  return input.spec.programs.length === 0 ? "only" : "main";
+  return input.spec.programs.every((other) => isRun(input, other.name)) ? "only" : "main";
 }
 
 function parseCondition(text: string): Condition {
@@ -149,7 +151,7 @@ function idOf(input: GuestInput, program: Program): string {
     root: partOf(input.roots.programs, program).identity,
     environment: ownVariablesOf(spec, name),
     secrets: secrets.map((pair) => pair.join("=")).toSorted(),
-    secretModes: secrets.length === 0 ? [] : spec.secretModes,
+    secretModes: secrets.length === 0 ? [] : secretModesOf(input, name),
     revision: new Map(Object.entries(input.revisions ?? {})).get(name),
     isStopped: isStopped(input, name),
   };
@@ -167,6 +169,10 @@ function isInId(key: (typeof programFieldNames)[number]): key is Exclude<typeof 
 
 function isStopped({ stopped = [] }: GuestInput, name: string): boolean {
   return stopped.includes(name);
+}
+
+function secretModesOf({ spec, secretModesOfRuns }: GuestInput, name: string): readonly string[] {
+  return secretModesOfRuns?.get(name) ?? spec.secretModes;
 }
 
 function isRun({ runs = [] }: GuestInput, name: string): boolean {

@@ -111,7 +111,8 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
 
   async function recoverMachine(report: GuestReport, client: GuardianClient): Promise<RecoveredMachine> {
     const note = noteOf(report);
-    const secrets = note.machine.plan.hasSecrets ? await client.readSecrets(report.instanceId) : undefined;
+    const secrets =
+      note.machine.plan.hasSecrets || note.takesPlans ? await client.readSecrets(report.instanceId) : undefined;
     // The guest has the settings of its launch, whatever the cluster wants by now.
     const launched = await readVmDescription(vmDirectoryOf(vmsDir, report.vmId).description);
     const secretMask = launched === undefined ? new SecretMask(secrets) : maskOf({ ...launched, secrets });

@@ -14,6 +14,7 @@ import { CRAWL_MS, Drive } from "#disks/memory/drive.ts";
 
 export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHost {
   const { clock } = options;
+  let processCount = 0;
   let count = 0;
   const host: Host<Guest> = {
     ...options,
@@ -32,6 +33,7 @@ export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHos
     parts: new WeakMap(),
     guardian: startSimulatedGuardian(options, needsLease, { number: 1, cannotSign: false }),
     nextNumber: () => count++,
+    nextProcess: () => ++processCount,
   };
 
   /** A guest that has ended counts, because it may restart. */

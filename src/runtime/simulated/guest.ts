@@ -14,6 +14,9 @@ import { endUse, type Host } from "./host-state.ts";
 import { GARBAGE, type GuestDisk, type SimulatedGuest } from "./simulated-host.ts";
 import { planWrite } from "#disks/memory/disk-data.ts";
 import { GuestJobs } from "#disks/memory/guest-jobs.ts";
+import type { ProgramRequest } from "../machine-programs.ts";
+import { planPrograms } from "./plan-programs.ts";
+import { hiddenValuesWithRuns } from "../guest-runs.ts";
 
 /** `content` is what the guest has last read or written. The file may have changed by itself since. */
 export interface OpenDisk extends Omit<GuestDisk, "content"> {
@@ -34,7 +37,8 @@ const EXIT_CODES: Partial<Record<VmExitCause, number>> = { completed: 0, program
 
 export class Guest implements SimulatedGuest {
   readonly vmId: string;
-  readonly request: LaunchRequest;
+  request: SimulatedGuest["request"];
+  programs: SimulatedGuest["programs"];
   readonly secretMask: SecretMask;
   readonly startTimeMs: number;
   readonly startMonotonicMs: number;
@@ -79,6 +83,7 @@ export class Guest implements SimulatedGuest {
     this.jobs = new GuestJobs(host, request.instanceId, () => this.#finishWrite());
     this.firstLease = host.guardian.firstLeaseOf(request);
     this.number = host.nextNumber();
+    this.programs = planPrograms(request, host.nextProcess);
     this.isSilent = host.isSilent?.(request.vmId) === true;
   }
 
@@ -165,6 +170,19 @@ export class Guest implements SimulatedGuest {
     const { clock } = this.#host;
     this.#ready = { kind: "ready", source: "guest", boot, timeMs: clock.now() };
     this.#observer?.report(this.#ready);
+  }
+
+  followPlan(request: ProgramRequest): void {
+    const { vmId, programs: before } = this;
+    const host = this.#host;
+    this.programs = planPrograms(request, host.nextProcess, this);
+    this.request = { ...this.request, runs: [], ...request };
+    const { values, words } = hiddenValuesWithRuns(request);
+    this.secretMask.add(values, words);
+    const programs = [...this.programs.values()].filter(
+      (each) => each !== before.get(each.name) && each.state !== "stopped",
+    );
+    if (programs.length > 0) host.onEvent({ kind: "programs_started", vmId, programs });
   }
 
   deletePreviousRoots(): void {

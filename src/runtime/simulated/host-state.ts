@@ -32,6 +32,7 @@ export interface Host<Guest = SimulatedGuest> extends SimulatedHostOptions {
   /** A daemon gives a new guardian its last lease. */
   lease?: NodeLease | undefined;
   readonly nextNumber: () => number;
+  readonly nextProcess: () => number;
 }
 
 /** A process that takes the writes for one disk of a copy. It keeps its file open. */

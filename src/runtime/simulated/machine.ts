@@ -12,6 +12,8 @@ import { createSimulatedChannel } from "./simulated-channel.ts";
 import { forgetSuspension } from "#disks/memory/vm-disks.ts";
 import { type CopySender, createCopySender } from "#disks/protocol/copy-sender.ts";
 import { createSenderPorts } from "#disks/memory/sender-ports.ts";
+import { supportsPrograms } from "#model/image/image.ts";
+import { createPrograms } from "./programs.ts";
 
 export interface SimulatedMachine extends Machine {
   readonly diskCopy: CopySender;
@@ -149,6 +151,7 @@ export function createMachine(daemon: Daemon, guest: Guest): SimulatedMachine {
     },
     suspend,
     guest: channel,
+    programs: supportsPrograms(guest.request.image) ? createPrograms(daemon, guest) : undefined,
     connectNetwork: guest.request.holdsNetwork === true ? connectNetwork : undefined,
     get freeze() {
       return guest.freeze;

@@ -7,6 +7,7 @@ import type { Guest } from "./guest.ts";
 import type { Daemon } from "./daemon.ts";
 import type { CopySender } from "#disks/protocol/copy-sender.ts";
 import { openCopySession } from "#disks/protocol/copy-session.ts";
+import { withRunsAsPrograms } from "../guest-runs.ts";
 
 export const simulatedState: GuestState = {
   machine: {
@@ -25,7 +26,11 @@ export const simulatedState: GuestState = {
 const MAXIMUM_SILENCE_MS = 5_000;
 
 /** The memory stands for the devices, which must be the same on both hosts. */
-const memoryOf = (guest: Guest): string => [...guest.openDisks.keys()].toSorted().join(" ");
+function memoryOf({ openDisks, request }: Guest): string {
+  const { image } = withRunsAsPrograms(request);
+  const images = new Set([image, ...(image.programImages?.values() ?? [])].map(({ digest }) => digest));
+  return [...openDisks.keys(), ...images].toSorted().join(" ");
+}
 
 export function createMigration(
   daemon: Daemon,

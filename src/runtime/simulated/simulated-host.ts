@@ -14,6 +14,7 @@ import type { GuestNotice } from "../guest/guest-events.ts";
 import type { DiskFault, DriveError, LaunchRequest, Runtime } from "../runtime.ts";
 import type { Tasks } from "#base/tasks.ts";
 import type { DiskUse } from "#disks/rules/volume-growth.ts";
+import type { ProgramRequest, ProgramStatus } from "../machine-programs.ts";
 
 /** A new disk has this content. */
 export const EMPTY = 0;
@@ -45,6 +46,8 @@ export interface SimulatedHostOptions {
   readonly endsWithDaemon?: boolean;
   /** The guests of this VM never become ready, and their image is not known to report. */
   readonly isSilent?: (vmId: string) => boolean;
+  /** The guest cannot make the roots of these programs. */
+  readonly refusesPlan?: (request: ProgramRequest) => boolean;
   /** The saved memory of this VM does not fit the host any more. */
   readonly refusesMemory?: (vmId: string) => boolean;
 }
@@ -70,6 +73,8 @@ export type HostEvent =
       readonly how: "boot" | "resume" | "arrival" | "plug";
       readonly disks: readonly GuestDisk[];
     }
+  /** A running guest has given these programs new processes. */
+  | { readonly kind: "programs_started"; readonly vmId: string; readonly programs: readonly SimulatedProgram[] }
   /** The guest has ended, for whatever reason. */
   | { readonly kind: "ended"; readonly vmId: string; readonly cause: VmExitCause; readonly wasFrozen: boolean }
   /** The guest has begun a write, which these disks now contain. */
@@ -93,8 +98,19 @@ export interface GuestDisk {
   readonly content: number;
 }
 
+/** It is ready and listens from its start. A story can change that. */
+export interface SimulatedProgram extends ProgramStatus {
+  /** Each process on a host has another number. */
+  readonly process: number;
+  state: ProgramStatus["state"];
+  exit?: ProgramStatus["exit"];
+  isListening: boolean;
+}
+
 export interface SimulatedGuest {
-  readonly request: LaunchRequest;
+  /** It has the programs of the last plan. */
+  readonly request: LaunchRequest & ProgramRequest;
+  readonly programs: ReadonlyMap<string, SimulatedProgram>;
   readonly vmId: string;
   /** `halted`: it is paused or saved, or has been sent to another host. `arriving`: it has not run here yet. */
   readonly state: "booting" | "ready" | "halted" | "arriving";

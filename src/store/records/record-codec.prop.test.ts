@@ -65,6 +65,7 @@ import { diskSetStates } from "#disks/rules/disk-set.ts";
 import { nodeVerdicts } from "#model/cluster/node-verdict.ts";
 import { livenessStates } from "#model/liveness/liveness.ts";
 import { diskVolumeStates } from "#model/vm/vm-disk.ts";
+import { programRestartStates } from "#model/vm/program-restart.ts";
 
 const word = fc.string({ minLength: 1, maxLength: 20 });
 const role = fc.constantFrom(CallerRole.VIEWER, CallerRole.OPERATOR, CallerRole.ADMIN);
@@ -88,6 +89,7 @@ const limited: Readonly<Record<string, fc.Arbitrary<unknown>>> = {
   "AccessTokenRecord.role": role,
   "AssignmentRecord.role": fc.constantFrom("primary", "copy", "receiver", "former"),
   "DiskCopyRecord.state": fc.constantFrom("copying", "complete", "ended"),
+  "ProgramRestart.state": fc.constantFrom(...programRestartStates),
   "DiskSet.state": fc.constantFrom(...diskSetStates),
   "DiskSetReportRecord.state": fc.constantFrom("active", "idle", "missing"),
   "DiskVolumeRecord.state": fc.constantFrom(...diskVolumeStates),

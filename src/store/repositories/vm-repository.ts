@@ -143,8 +143,8 @@ export function createVmRepository(store: KeyValueStore, writeVm: VmWriter): VmR
     return changeVmOnce(store, { verb: asked.kind, reference, operation, options }, async (once) => {
       const current = await requireVm(store, reference, options);
       const planned = plan(current.value);
-      const isChanged = planned !== current.value;
-      const next = isChanged ? (options.admit?.(current.value, planned) ?? planned) : planned;
+      const next = planned === current.value ? planned : (options.admit?.(current.value, planned) ?? planned);
+      const isChanged = next !== current.value;
       const images = changeImageUse(current.value, next, imageOf);
       const further = await requireFurtherImages(store, current.value, next, options);
       const key = vmKey(next.id);
@@ -176,7 +176,8 @@ export function createVmRepository(store: KeyValueStore, writeVm: VmWriter): VmR
       });
     },
     changeIntent(reference, operation, options = {}) {
-      const requestDigest = digestRequest(operation.kind, { force: operation.force, purge: operation.purge });
+      const { force, purge, scope } = operation;
+      const requestDigest = digestRequest(operation.kind, { force, purge, ...(scope !== undefined && { scope }) });
       const plan = (current: VmIntent): VmIntent => planIntentChange(current, operation);
       return changeVm(reference, operation, { requestDigest, plan }, options);
     },

@@ -163,6 +163,7 @@ groups:
             - { id: host_shutdown, value: host_shutdown, brief: The machine was shut down in an orderly way., stability: development }
             - { id: host_rebooted, value: host_rebooted, brief: The machine was restarted., stability: development }
             - { id: fenced, value: fenced, brief: The node had lost contact with the cluster., stability: development }
+            - { id: outer_vm_left, value: outer_vm_left, brief: The VM in which the program ran has ended or moved., stability: development }
             - { id: start_failed, value: start_failed, brief: The hypervisor did not start., stability: development }
       - id: blixard.vm.liveness
         stability: development

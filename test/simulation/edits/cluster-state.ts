@@ -106,7 +106,7 @@ function* objectsOf(view: StoreView): Iterable<Entry> {
   }
 }
 
-/** A guest has booted with these. It follows some changes without a boot, so those are read from its VM. */
+/** A guest has these from its boot or its last plan. It follows some changes without either, so those are read from its VM. */
 function guestsOf(view: StoreView, guests: readonly SimulatedGuest[]): Iterable<Entry> {
   const byWorkload = Map.groupBy(guests, ({ request }) => request.spec.labels[SERVICE_LABEL]);
   return byWorkload.entries().map(([name, own]): Entry => {
@@ -114,7 +114,16 @@ function guestsOf(view: StoreView, guests: readonly SimulatedGuest[]): Iterable<
       const { labels, aliases, network, cpuLimit, diskIops } = view.vm(vmId)?.intent.spec ?? spec;
       const { environment, command, entrypoint, programs, readyCommand, memoryBytes, vcpus, user, tmpfs } = spec;
       const booted = { environment, command, entrypoint, programs, readyCommand, memoryBytes, vcpus, user, tmpfs };
-      return { ...booted, labels, aliases, network, cpuLimit, diskIops, secrets, imageDigest: image.digest };
+      return {
+        ...booted,
+        labels,
+        aliases,
+        network,
+        cpuLimit,
+        diskIops,
+        secrets,
+        imageDigest: (image.programImages?.get("") ?? image).digest,
+      };
     });
     return [`guests of ${name}`, [...new Map(described.map((each) => [JSON.stringify(each), each])).values()]];
   });

@@ -56,7 +56,7 @@ function programsOf({ request: { spec } }: SimulatedGuest): ReadonlyMap<number, 
 }
 
 export function createDataModel(view: () => StoreView, isOnWayBack: () => boolean) {
-  /** Each program had these mounts when it last booted. */
+  /** Each program had these mounts when it last started. */
   const seen = new Map<number, readonly Mounted[]>();
   /** The ID of the volume that each source of the file stands for. */
   const sources = new Map<string, string>();
@@ -98,7 +98,7 @@ export function createDataModel(view: () => StoreView, isOnWayBack: () => boolea
   }
 
   return {
-    onBoot(guest: SimulatedGuest): void {
+    onStart(guest: SimulatedGuest): void {
       for (const [who, mounts] of programsOf(guest)) {
         for (const path of PATHS) {
           const [had, gets] = [mountAt(seen.get(who) ?? [], path), mountAt(mounts, path)];

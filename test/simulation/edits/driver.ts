@@ -11,7 +11,7 @@ import type { ProjectRequest } from "#cli/compose/read/load-project.ts";
 import type { ConsentFields } from "#control/apply/consent.ts";
 import { type ApplyResponse, ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
 import { hasEnded } from "#kinds/apply-state.ts";
-import type { SimulatedGuest } from "#runtime/simulated/simulated-host.ts";
+import type { SimulatedGuest, SimulatedProgram } from "#runtime/simulated/simulated-host.ts";
 import { applyStateName } from "#view/apply-texts.ts";
 import { translateRpcErrors } from "#wire/rpc-error.ts";
 import { ADMIN, createSimulatedCluster, type SimulatedCluster } from "../world/cluster.ts";
@@ -34,6 +34,7 @@ export interface Outcome {
 export type Driver = Awaited<ReturnType<typeof startDriver>>;
 
 const CAPACITY = { vcpus: 64, memoryBytes: 2 ** 37, diskBytes: 2 ** 42 };
+const FAILURE = "faulty ended with exit code 1";
 const STEP_MS = 200;
 /** An apply that takes longer waits for something that never happens. Each service that may end can take a minute. */
 const LIMIT_MS = 8 * 60_000;
@@ -45,20 +46,32 @@ export function createSmallCluster(seed: number): Promise<SimulatedCluster> {
   return createSimulatedCluster({ seed, nodes: 1, capacity: CAPACITY, hosts: { durationOf: () => 2 } });
 }
 
-/** Call it inside of `cluster.scheduler.run`. @param onBoot gets each guest when it has booted */
-export async function startDriver(cluster: SimulatedCluster, onBoot: (guest: SimulatedGuest) => void) {
+type OnStart = (guest: SimulatedGuest, programs: readonly string[]) => void;
+
+/** Call it inside of `cluster.scheduler.run`. @param onStart gets the programs that have a new process, with or without a boot */
+export async function startDriver(cluster: SimulatedCluster, onStart: OnStart) {
   const [machine = assert.fail("the cluster has a node")] = cluster.machines;
+  const started = new WeakSet<SimulatedProgram>();
   const booted = new WeakSet<SimulatedGuest>();
   let hasLateFaults = false;
 
   function runPrograms(): void {
     for (const guest of machine.host.guests.values().toArray()) {
       if (guest.state !== "ready") continue;
-      if (!booted.has(guest)) onBoot(guest);
+      const fresh = [...guest.programs.values()].filter((program) => !started.has(program));
+      for (const program of fresh) started.add(program);
+      if (fresh.length > 0)
+        onStart(
+          guest,
+          fresh.map(({ name }) => name),
+        );
+      const wasUp = booted.has(guest);
       booted.add(guest);
       const { environment, labels } = guest.request.spec;
       const has = (fault: string): boolean => environment.some((text) => text.endsWith(`FAULT=${fault}`));
-      if (has("at-once") || (hasLateFaults && has("later"))) guest.end("program_failed");
+      // A program that a running guest has got cannot end that guest at once.
+      if (has("at-once") && wasUp) guest.notify({ message: `Program ${FAILURE}.`, failure: FAILURE });
+      else if (has("at-once") || (hasLateFaults && has("later"))) guest.end("program_failed");
       else if (labels["job"] !== undefined || environment.includes("ENDS=1")) guest.end("completed");
     }
   }

@@ -1,6 +1,6 @@
 /**
  * Judges the rule that the result depends on the file, and not on the history. It shares no code with the planner: it
- * watches which programs boot, and compares the cluster with a new one that has got only the last file.
+ * watches which programs start, and compares the cluster with a new one that has got only the last file.
  */
 import assert from "node:assert/strict";
 import { isDeepStrictEqual } from "node:util";
@@ -13,6 +13,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { type ClusterState, settle } from "./cluster-state.ts";
 import { type ComposeFile, definitionOf, mountsOf, type Service, STACK } from "./compose-file.ts";
 import type { Driver } from "./driver.ts";
+import { splitProgram } from "#model/program-names.ts";
 
 /** These kinds have data, or open it. They stay until the user deletes them. */
 const KEPT = /^(?:volume|backup-target) /;
@@ -64,6 +65,21 @@ function meaningOf(service: Service, file: ComposeFile) {
   };
 }
 
+/** These keys of a service, and of the top of the file, say nothing about the VM. */
+const OF_PROGRAM = ["image", "environment", "command", "entrypoint", "healthcheck", "secrets", "configs"];
+
+/** Returns what the service asks of the VM that it shares. */
+function demandsOf(service: Service, file: ComposeFile) {
+  const { settings, top, ...others } = meaningOf(service, file);
+  const isOfVm = ([key]: readonly [string, unknown]): boolean => !OF_PROGRAM.includes(key);
+  return {
+    ...others,
+    mounts: mountsOf(service),
+    settings: Object.entries(settings).filter(isOfVm),
+    top: top.filter(isOfVm),
+  };
+}
+
 function objectsIn(view: StoreView): readonly string[] {
   const objects = allKinds.flatMap((kind) =>
     Array.from(view.objects(kind), ({ metadata }) => [kind.name, metadata.name]),
@@ -90,17 +106,21 @@ interface Applied {
 }
 
 export function createHistoryModel(view: () => StoreView) {
-  /** Each program had this `VERSION` when it last booted. */
+  /** Each program had this `VERSION` when it last started. */
   const versions = new Map<number, string>();
-  const booted = new Set<number>();
+  const started = new Set<number>();
   let before = { workloads: workloadsIn(view()), guests: [] as readonly SimulatedGuest[] };
   /** The cluster has matched this file before the apply. */
   let matched: ComposeFile | undefined;
 
-  function isUnchanged(who: number, file: ComposeFile): boolean {
+  function isUnchanged(
+    who: number,
+    file: ComposeFile,
+    read: (service: Service, file: ComposeFile) => unknown,
+  ): boolean {
     const [earlier, now] = [matched, file].map((each) => {
       const service = each?.services.find(({ id }) => id === who);
-      return each && service && { service, meaning: meaningOf(service, each) };
+      return each && service && { service, meaning: read(service, each) };
     });
     if (now === undefined || earlier?.service.name !== now.service.name) return false;
     if (now.service.profile === "omitted" && before.workloads.get(who)?.length === 1) return true;
@@ -117,25 +137,29 @@ export function createHistoryModel(view: () => StoreView) {
         assert.ok(has, `${name} is gone, because its profile was not chosen`);
     } else if (activity !== "idle")
       assert.equal(versions.get(id), `${version}`, `the version that ${name} has last run`);
-    // The programs of a VM restart together, and a job also runs for those that wait for it.
-    if (role === "job" || !isDeepStrictEqual(had, has) || has?.every((who) => isUnchanged(who, file)) !== true) return;
+    // A job also runs for those that wait for it.
+    if (role === "job" || !isDeepStrictEqual(had, has) || !isUnchanged(id, file, meaningOf)) return;
     const own = before.guests.filter(({ request }) => programsIn(request.spec.environment).includes(id));
+    // A group releases whole members.
+    const shared = own.some(({ request }) => request.owner === undefined) ? demandsOf : meaningOf;
+    if (has?.every((who) => isUnchanged(who, file, shared)) !== true) return;
     assert.ok(
-      !booted.has(id) && own.every((guest) => guests.includes(guest)),
+      !started.has(id) && own.every((guest) => guests.includes(guest)),
       `${name} was restarted without a change`,
     );
   }
 
   return {
-    onBoot({ request }: SimulatedGuest): void {
-      for (const [who, version] of variableByProgram(request.spec.environment, "VERSION")) {
+    onStart({ request: { spec } }: SimulatedGuest, programs: readonly string[]): void {
+      const environment = spec.environment.filter((text) => programs.includes(splitProgram(spec, text).program));
+      for (const [who, version] of variableByProgram(environment, "VERSION")) {
         versions.set(who, version);
-        booted.add(who);
+        started.add(who);
       }
     },
 
     beforeApply(guests: readonly SimulatedGuest[]): void {
-      booted.clear();
+      started.clear();
       before = { workloads: workloadsIn(view()), guests };
     },
 

@@ -61,9 +61,9 @@ async function editAndApply(
       .some(({ value }) => value.apply.state === ApplyState.GOING_BACK);
   const model = createDataModel(() => cluster.view(), isOnWayBack);
   const history = createHistoryModel(() => cluster.view());
-  const driver = await startDriver(cluster, (guest) => {
-    model.onBoot(guest);
-    history.onBoot(guest);
+  const driver = await startDriver(cluster, (guest, programs) => {
+    model.onStart(guest);
+    history.onStart(guest, programs);
   });
   // The options depend on the cluster's answers. With shared numbers, a change of the product would give a seed other edits.
   const [ofStory, random] = [createSeededRandom(seed), createSeededRandom(~seed)];

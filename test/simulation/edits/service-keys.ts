@@ -108,7 +108,7 @@ export const SERVICE_KEYS = {
     ["no", "on-failure"].map((restart) => ({ service: { restart }, environment: { ENDS: 1 } })),
   schedule: (situation) =>
     situation.isJob &&
-    isAlone(situation) &&
+    !situation.hasSidecars &&
     ofExtension({ schedule: "0 3 1 1 *" }, { schedule: "0 4 1 1 *", retries: 2, time_limit: "5m" }),
   backup: ({ hasVolumes }) =>
     hasVolumes &&

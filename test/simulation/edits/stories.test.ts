@@ -10,6 +10,7 @@ import { settle } from "./cluster-state.ts";
 import { createSmallCluster, startDriver } from "./driver.ts";
 import { sourceOfImage } from "./prepare-apply.ts";
 import { BACKUP_TARGET } from "./service-keys.ts";
+import { jobKind } from "#kinds/declared/job/job.ts";
 
 interface Story {
   /** It must succeed, without `--prune`. Resolves with the services whose guests have booted. */
@@ -31,7 +32,10 @@ function story(name: string, tell: (story: Story) => Promise<void>): void {
       labels[SERVICE_LABEL]?.replace("shop-", "") ?? "";
     async function run(): Promise<void> {
       const booted: string[] = [];
-      const driver = await startDriver(cluster, ({ request }) => booted.push(serviceOf(request.spec.labels)));
+      const driver = await startDriver(cluster, ({ request: { spec }, programs: all }, programs) => {
+        const service = serviceOf(spec.labels);
+        booted.push(...(programs.length === all.size ? [service] : programs.map((each) => `${service}/${each}`)));
+      });
       async function up(services: readonly string[], profiles: readonly string[] = []): Promise<readonly string[]> {
         const text = `${TOP}services:\n${services.map((line) => `  ${line}\n`).join("")}`;
         const sources = {
@@ -85,6 +89,18 @@ story("a volume that two services share gets another number of copies", async ({
   assert.deepEqual(view().findVm("shop-web", "default")?.intent.spec.programs[0]?.volumes, ["shop-data:/srv"]);
 });
 
+story("services that share a VM are released one by one, unless the VM itself changes", async ({ up }) => {
+  const file = (web: string, worker: string) => [
+    `web: { volumes: [data:/data], ${web} }`,
+    `worker: { volumes: [data:/srv], ${worker} }`,
+  ];
+  assert.deepEqual(await up(file("image: app:1", "image: app:1")), ["web"]);
+  assert.deepEqual(await up(file("image: app:2", "image: app:1")), ["web/main"]);
+  assert.deepEqual(await up(file("image: app:2", "image: app:1, command: [work]")), ["web/worker"]);
+  assert.deepEqual(await up(file("image: app:2", "image: app:3, command: [work]")), ["web/worker"]);
+  assert.deepEqual(await up(file("image: app:2", "image: app:3, command: [work], cpus: 4")), ["web"]);
+});
+
 story("a service whose image declares its only volume has a backup, also while it is skipped", async ({ up, view }) => {
   const backup = 'x-blixard: { backup: { target: offsite, schedule: "0 5 1 1 *" } }';
   const file = ["web: { image: app }", `cache: { image: "store:1", profiles: [tools], ${backup} }`];
@@ -98,6 +114,15 @@ story("a job is refused while an orphan has its volume, instead of waiting for e
   const job = "seed: { image: app, volumes: [data:/data], x-blixard: { job: true } }";
   await up(["db: { image: app, volumes: [data:/data] }", job]);
   await assert.rejects(up([job]), /VM shop-db, which is no longer declared, still has volume shop-data. Add --prune/);
+});
+
+story("a nightly job that writes to the uploads of the web server runs in its VM", async ({ up, view }) => {
+  const web = "web: { image: app, volumes: [data:/uploads] }";
+  const job = 'tidy: { image: "app:2", volumes: [data:/old], x-blixard: { schedule: "0 3 * * *" } }';
+  await up([web]);
+  assert.deepEqual(await up([web, job]), []);
+  const { runsIn, borrowedVolumes, volumes } = view().object(jobKind, "default", "shop-tidy")?.spec.vm ?? assert.fail();
+  assert.deepEqual([runsIn, borrowedVolumes, volumes], ["shop-web", ["shop-data:/old"], []]);
 });
 
 story("a service that scales stays a group when another one gets `restart`", async ({ up }) => {

@@ -39,6 +39,7 @@ import { ADMIN, type ClusterOptions, createSimulatedCluster, type SimulatedClust
 import type { SimulatedMachine } from "../world/machine.ts";
 import { STORE } from "../world/remote-store.ts";
 import { type Hypervisor, withHardware } from "./hardware.ts";
+import type { ProgramRequest } from "#runtime/machine-programs.ts";
 
 interface SceneOptions extends Pick<ClusterOptions, "servers" | "scheduler" | "store" | "reportsBrokenWatches"> {
   /** Default: 3. */
@@ -59,6 +60,10 @@ interface Quirks {
   idleGuests?: boolean;
   /** Suspended guests cannot continue. */
   unusableMemory?: boolean;
+  /** New guests take no new plan, as those of 0.2.0. */
+  olderGuests?: boolean;
+  /** Guests cannot make the roots of such a plan. */
+  refusesPlan?: (request: ProgramRequest) => boolean;
   /** Hosts cannot make the files of a copy, so no guest can move. */
   refusedCopies?: boolean;
   /** This node never finishes the files of a copy. */
@@ -320,6 +325,7 @@ async function createScene({
     hosts: {
       durationOf: (work) => DURATIONS_MS[work],
       isSilent: () => quirks.silentGuests === true,
+      refusesPlan: (request) => quirks.refusesPlan?.(request) === true,
       refusesMemory: () => quirks.unusableMemory === true,
     },
     wrapRuntime(runtime, nodeId) {
@@ -356,6 +362,7 @@ function withQuirks(runtime: Runtime, quirks: Quirks, nodeId: string): Runtime {
       const machine = await runtime.launch(...request);
       return {
         ...machine,
+        ...(quirks.olderGuests === true && { programs: undefined }),
         get freeze() {
           return machine.freeze;
         },

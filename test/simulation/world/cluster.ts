@@ -61,7 +61,7 @@ export interface ClusterOptions extends Pick<Surroundings, "reportsBrokenWatches
   readonly telemetry?: Telemetry;
   /** Each node has this much. */
   readonly capacity?: NodeResources;
-  readonly hosts?: Pick<SimulatedHostOptions, "durationOf" | "isSilent" | "refusesMemory">;
+  readonly hosts?: Pick<SimulatedHostOptions, "durationOf" | "isSilent" | "refusesMemory" | "refusesPlan">;
   readonly wrapRuntime?: (runtime: Runtime, nodeId: string) => Runtime;
   readonly onLine?: ((line: string) => void) | undefined;
 }

@@ -28,6 +28,7 @@ const costTexts: Readonly<Record<string, string>> = {
   resume: "when the VM is resumed",
   "next-start": "at the next start",
   "new-root-disk": "new root disk at the next start",
+  "program-restart": "when its program restarts",
   release: "with a release",
   "next-run": "at the next run",
 };

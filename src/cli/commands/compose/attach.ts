@@ -94,5 +94,6 @@ async function stopAll(stack: OpenStack, { names }: Attachment): Promise<void> {
   await stopRunners(
     stack,
     runners.filter((runner) => runner[0].kind !== "job" || isUp(runner)),
+    names,
   );
 }

@@ -30,7 +30,7 @@ import {
 
 export const composeStop = defineComposeCommand({
   summary: "Stops services, and keeps their settings, counts and data.",
-  description: "The run of a job is cancelled, but its schedule goes on.",
+  description: "The other services of a shared VM run on. The run of a job is cancelled, but its schedule goes on.",
   arguments: { service: servicesArgument },
   options: { timeout: stopTimeoutOption },
   examples: { "Stop the worker for a while": "blixard compose stop worker" },
@@ -39,7 +39,8 @@ export const composeStop = defineComposeCommand({
 
 export const composeKill = defineComposeCommand({
   summary: "Stops services without waiting for their programs.",
-  description: "It is `stop -t 0`. The members of a group still finish their requests.",
+  description:
+    "It is `stop -t 0`. The members of a group still finish their requests, and a service that shares a VM still gets its stop signal.",
   arguments: { service: servicesArgument },
   options: {
     signal: accepted(option("SIGNAL", "Only SIGKILL.", requireKill, { short: "s" })),
@@ -58,9 +59,13 @@ async function stop(context: CommandContext, named: readonly string[], options: 
   await using stack = await openStackWithFiles(context, options, named);
   const names = chosenNames(stack, named);
   const runners = runnersOf(stack.services, names).filter((runner) => runner[0].kind !== "job" || isUp(runner));
-  refuseNeighbours(runners, names, "stop");
+  refuseNeighbours(
+    runners.filter(([{ kind }]) => kind !== "vm"),
+    names,
+    "stop",
+  );
   refuseLongerTimeout(runners, timeoutMs);
-  await stopRunners(stack, runners, timeoutMs === 0);
+  await stopRunners(stack, runners, names, timeoutMs === 0);
 }
 
 export const composeStart = defineComposeCommand({
@@ -74,14 +79,15 @@ export const composeStart = defineComposeCommand({
     const names = chosenNames(stack, named);
     const needed = stack.project === undefined ? names : [...names, ...withDependencies(stack.project, names)];
     requireExisting(stack, named);
-    await startRunners(stack, withoutUnnamedJobs(runnersOf(stack.services, needed), named), options.waitTimeout);
+    const runners = withoutUnnamedJobs(runnersOf(stack.services, needed), named);
+    await startRunners(stack, runners, needed, options.waitTimeout);
   },
 });
 
 export const composeRestart = defineComposeCommand({
   summary: "Restarts services.",
   description:
-    "A group replaces one member after the other. Changes of the files need `up`. A job runs only if you name it.",
+    "A group replaces one member after the other. In a shared VM, only the service's program restarts. Changes of the files need `up`. A job runs only if you name it.",
   arguments: { service: servicesArgument },
   options: {
     timeout: stopTimeoutOption,
@@ -94,9 +100,13 @@ export const composeRestart = defineComposeCommand({
     const names = withRestartingDependents(others, chosenNames(stack, named));
     requireExisting(stack, named);
     const runners = withoutUnnamedJobs(runnersOf(stack.services, names), named);
-    refuseNeighbours(runners, names, "restart");
+    refuseNeighbours(
+      runners.filter(([{ kind }]) => kind === "job"),
+      names,
+      "restart",
+    );
     refuseLongerTimeout(runners, options.timeout);
-    await restartRunners(stack, runners);
+    await restartRunners(stack, runners, names);
   },
 });
 
@@ -118,10 +128,7 @@ export const composeScale = defineComposeCommand({
       kind === "group" ? "groups" : "others",
     );
     for (const runner of others) if (countOf(runner) > 1) refuseSeveral(runner[0]);
-    const { stopping = [], starting = [] } = Object.groupBy(others, (each) =>
-      countOf(each) === 0 ? "stopping" : "starting",
-    );
-    for (const runner of [...groups, ...stopping]) {
+    for (const runner of groups) {
       if (runner.every(({ name }) => counts.get(name) === countOf(runner))) continue;
       const all = runner.map(({ name }) => name);
       usageError(
@@ -129,8 +136,17 @@ export const composeScale = defineComposeCommand({
         "Give all of them the same number.",
       );
     }
-    await stopRunners(stack, stopping);
-    await startRunners(stack, starting);
+    const { stopping = [], starting = [] } = Object.groupBy(names, (name) =>
+      counts.get(name) === 0 ? "stopping" : "starting",
+    );
+    const othersWith = (chosen: readonly string[]) => runnersOf(others.flat(), chosen);
+    refuseNeighbours(
+      othersWith(stopping).filter(([{ kind }]) => kind === "job"),
+      stopping,
+      "stop",
+    );
+    await stopRunners(stack, othersWith(stopping), stopping);
+    await startRunners(stack, othersWith(starting), starting);
     const client = context.node.client(GroupService);
     const scaled = await Array.fromAsync(groups, (each) =>
       client.scaleGroup({ name: each[0].object, count: countOf(each) }),

@@ -21,6 +21,8 @@ import { waitForVm } from "../../vm/wait-for-vm.ts";
 import { startLimit, VM_TIMEOUT_MS } from "../../wait.ts";
 import type { GuestPlace } from "./guest-command.ts";
 import { afterInterrupt, type OpenStack } from "./open-stack.ts";
+import { MAIN_PROGRAM, splitProgram } from "#model/program-names.ts";
+import { programFieldNames } from "#model/vm/vm-programs.ts";
 
 /** Every program of a container image has it, also if the image has no shell: see guest/boot/roots. */
 const BUSYBOX = "/run/blixard/busybox";
@@ -31,6 +33,39 @@ const RENEWAL_INTERVAL_MS = 20_000;
 /** Without a ready command, the check of the image would wait for the server that does not start here. */
 const WAITING = { entrypoint: [BUSYBOX, "sleep", "inf"], command: [], readyCommand: "true", startAfter: [] };
 const OWN_SETTINGS: VmDraft = { ...WAITING, restartPolicy: "never", rootDisk: "ephemeral", lifetimeMs: LEASE_MS };
+/** Nobody can cut the power of a program in another VM, and the first process of a container ignores its stop signal. */
+const ENDS_AT_ONCE: VmDraft = { init: true, stopSignal: "SIGTERM" };
+
+/** Returns the settings with which one program of a service's VM runs once more, in the guest of `runsIn`. */
+export function innerDraftOf(draft: VmDraft, program: string, runsIn: string): VmDraft {
+  const { programs = [], environment = [], secrets = {}, files = [], secretModes = [], credentialMarks = [] } = draft;
+  const further = programs.find(({ name }) => name === program);
+  /** Returns the item without the name of the program, unless it is that of another one. */
+  function own(text: string): readonly string[] {
+    const split = splitProgram({ programs }, text);
+    return split.program === (program || MAIN_PROGRAM) ? [split.item] : [];
+  }
+  const targets = Object.entries(secrets).flatMap(([text, secret]) => own(text).map((each) => [each, secret] as const));
+  const {
+    volumes,
+    sysctls: _sysctls,
+    ...settings
+  }: VmDraft = Object.fromEntries(programFieldNames.map((key) => [key, (further ?? draft)[key]]));
+  return {
+    ...settings,
+    ...{ runsIn, borrowedVolumes: volumes, image: further?.image || draft.image, memoryBytes: draft.memoryBytes },
+    environment: environment.flatMap(own),
+    secrets: Object.fromEntries(targets),
+    secretModes: secretModes.filter(
+      (text) => !text.includes("=") || targets.some(([path]) => text.startsWith(`${path}=`)),
+    ),
+    files: files.flatMap((mount) => own(mount.path).map((path) => ({ ...mount, path }))),
+    credentialMarks: credentialMarks.flatMap((mark) => {
+      const [, variable] = /^environment\.(.*)/s.exec(mark.text) ?? [];
+      return (variable === undefined ? [] : own(variable)).map((name) => ({ ...mark, text: `environment.${name}` }));
+    }),
+  };
+}
 
 /**
  * Resolves with the result of `use`, when the VM has given its volumes and its network back.
@@ -44,7 +79,10 @@ export async function withOneOff<T>(
   const { io, node } = context;
   io.interruptOnHangup();
   const labels = { ...options.labels, [RUN_LABEL]: stack };
-  const spec = mergeVmDrafts({ ...options, ...OWN_SETTINGS, labels }, withoutServing(service));
+  const spec = mergeVmDrafts(
+    { ...options, ...OWN_SETTINGS, ...(service.runsIn && ENDS_AT_ONCE), labels },
+    withoutServing(service),
+  );
   await sendMounts(context, spec.files);
   const startMs = performance.now();
   const vm = requireVm(await node.client(VmService).createVm({ name, spec: vmSpecToMessage(spec) }));

@@ -14,6 +14,7 @@ import {
   exitCodeOfVm,
   isActive,
   isHealthy,
+  isStoppedIn,
   type Replica,
   replicasOf,
   type ReplicaState,
@@ -101,7 +102,9 @@ function portsOf({ service: { status }, state, vm }: Replica): readonly StackPor
   return state === "exited" ? [] : (status?.ports ?? []).filter((port) => !isOfOther(port));
 }
 
-function exitCodeOf({ vm, service: { status } }: Replica): number {
+function exitCodeOf({ vm, service }: Replica): number {
+  const { status } = service;
+  if (vm !== undefined && isStoppedIn(vm, service)) return 0;
   return vm === undefined ? (status?.lastRun?.exitCode ?? (status?.state === "failed" ? 1 : 0)) : exitCodeOfVm(vm);
 }
 

@@ -3,6 +3,7 @@ import { constants } from "node:os";
 import type { StackService } from "#gen/api/blixard/v1/stack_pb.ts";
 import { type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { MAIN_PROGRAM } from "#model/program-names.ts";
 
 /** These are the states of Docker's containers. */
 export const replicaStates = ["created", "running", "paused", "restarting", "removing", "exited", "dead"] as const;
@@ -40,7 +41,17 @@ export function replicasOf(service: StackService): readonly Replica[] {
   }
   return vms
     .toSorted((one, other) => (one.name < other.name ? -1 : 1))
-    .map((vm) => ({ service, name: vm.name, state: stateOf(vm), vm }));
+    .map((vm) => ({ service, name: vm.name, state: isStoppedIn(vm, service) ? "exited" : stateOf(vm), vm }));
+}
+
+/** A user has stopped its program, or it has none. The VM may run the others. */
+export function isStoppedIn(vm: Vm, service: Pick<StackService, "program">): boolean {
+  return vm.stoppedPrograms.includes(service.program || MAIN_PROGRAM) || !hasProgramIn(vm, service);
+}
+
+/** A service with a count of 0 belongs to the VM that has its volume, but is no program of it. */
+export function hasProgramIn({ spec }: Vm, { program }: Pick<StackService, "program">): boolean {
+  return program === "" || spec?.programs.some(({ name }) => name === program) !== false;
 }
 
 function stateOf({ status }: Vm): ReplicaState {

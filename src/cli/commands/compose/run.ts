@@ -2,7 +2,7 @@
  * `blixard compose run`:
  *
  *   apply what the service needs ─► a VM of its own, with the service's settings ─► the command ─► delete the VM
- *                               └─► the service has the volumes: the command runs beside its program
+ *                                   If another VM has the service's volumes or network, it runs in that one's guest.
  */
 import type { StackService } from "#gen/api/blixard/v1/stack_pb.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -32,12 +32,13 @@ import {
   withProgressOnStderr,
 } from "./apply-services.ts";
 import { commandOptions, type GuestPlace, guestWords, runInGuest } from "./guest-command.ts";
-import { withImageEntrypoint, withOneOff } from "./one-off.ts";
+import { innerDraftOf, withImageEntrypoint, withOneOff } from "./one-off.ts";
 import { type OpenStack, openStackOf } from "./open-stack.ts";
 import { accepted, defineComposeCommand, type GlobalOptions, refused, serviceArgument } from "./options.ts";
 import { readProject, withOverrides } from "./read-project.ts";
 import { requireRunning } from "./replicas.ts";
-import { isUp, runnersOf, startRunners } from "./runners.ts";
+import { isUp, type Runner, runnersOf, startRunners, withStoppedServices } from "./runners.ts";
+import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 
 const runOptions = {
   rm: flag("Delete the VM afterwards. That also happens without this option."),
@@ -70,7 +71,7 @@ const NAME_END_BYTES = 3;
 export const composeRun = defineComposeCommand({
   summary: "Runs a command once, with the settings and the volumes of a service.",
   description:
-    "It first brings up what the service depends on. The command gets a VM of its own. While the service has a volume, the command runs beside the service's program instead. The exit code is the command's.",
+    "It first brings up what the service depends on. The command gets a VM of its own. While the service has a volume, the command runs as a further program in the VM that has it, with a root of its own. The exit code is the command's.",
   arguments: {
     service: serviceArgument,
     command: {
@@ -106,14 +107,17 @@ export const composeRun = defineComposeCommand({
     }
     const [runner] = runnersOf(stack.services, [name]);
     const present = runner?.find((each) => each.name === name);
-    if (
-      present === undefined ||
-      present.kind === "job" ||
-      (service.program === "" && (draft.volumes ?? []).length === 0)
-    ) {
-      const vmName = options.name ?? `${service.object}-run-${context.io.randomHex(NAME_END_BYTES)}`;
+    const vmName = options.name ?? `${service.object}-run-${context.io.randomHex(NAME_END_BYTES)}`;
+    const needsNoOther = service.program === "" && (draft.volumes ?? []).length === 0;
+    if (present === undefined || present.kind === "job" || needsNoOther) {
       const oneOff = { name: vmName, ...draftsOf(draft, project, service, options) };
       return await withOneOff(stack, oneOff, (vm) => runAt({ vm, program: service.program }));
+    }
+    const outer = findOuterVm(runner ?? [present], present, options);
+    if (outer.acceptsPrograms) {
+      const inner = innerDraftOf(draft, service.program, outer.name);
+      const oneOff = { name: vmName, ...draftsOf(inner, project, { ...service, program: "" }, options) };
+      return await withOneOff(stack, oneOff, (vm) => runAt({ vm, program: "" }));
     }
     const whole = await readApplyRequest(context, options, { project, sources, only: { services: [name] } });
     return await runAt(await placeBeside(stack, present, whole, options));
@@ -142,10 +146,8 @@ async function startExisting(
 ) {
   await using stack = await openStackOf(context, options, sources);
   const existing = runnersOf(stack.services, names);
-  await startRunners(
-    stack,
-    existing.filter((runner) => runner[0].kind !== "job" && !isUp(runner)),
-  );
+  const stopped = withStoppedServices(existing, names).filter(([{ kind }]) => kind !== "job");
+  await startRunners(stack, stopped, names);
   return names.filter((name) => !existing.flat().some((service) => service.name === name));
 }
 
@@ -197,7 +199,28 @@ async function wordsOf(
   return words.length > 0 ? words : usageError("there is no command to run", "Write it after the name of the service.");
 }
 
-/** A volume belongs to one VM. @throws BlixardError USAGE, VM_STATE_CONFLICT unless that VM can stand in for a new one */
+function textsOf({ name, kind, object }: StackService) {
+  return {
+    reason: `${kind} ${object} has the data or the network of service "${name}", so the command would run there`,
+    free: "`blixard compose down` frees the volumes, and keeps their data",
+  };
+}
+
+/** A volume belongs to one VM. @throws BlixardError USAGE, VM_STATE_CONFLICT unless the command can run in that one */
+function findOuterVm(runner: Runner, service: StackService, { publish, servicePorts, useAliases }: RunOptions): Vm {
+  const { reason, free } = textsOf(service);
+  if (publish.length > 0 || servicePorts || useAliases)
+    usageError(`${reason}, and cannot have ports or names of its own`, `Leave these options out. ${free}.`);
+  // The program of the service itself may be stopped.
+  const running = runner.find((each) => isUp([each]));
+  const vm = running && requireRunning(running)[0].vm;
+  if (vm !== undefined) return vm;
+  throw new BlixardError("VM_STATE_CONFLICT", `${reason}, but it is stopped`, {
+    hint: `Start it with \`blixard compose start ${service.name}\`. ${free}.`,
+  });
+}
+
+/** A guest that 0.2.0 has booted takes no further program. @throws BlixardError USAGE, VM_STATE_CONFLICT */
 async function placeBeside(
   { context }: OpenStack,
   service: StackService,
@@ -205,24 +228,9 @@ async function placeBeside(
   options: RunOptions,
 ): Promise<GuestPlace> {
   const { name, kind, object, program } = service;
-  const reason = `${kind} ${object} has the data or the network of service "${name}", so the command would run there`;
-  const mates = request.services?.filter((each) => each.object === object).map((each) => each.name) ?? [name];
-  const free = `\`blixard compose down ${mates.join(" ")}\` frees the volumes, and keeps their data`;
-  const { publish, volume, label, servicePorts, useAliases } = options;
-  if (
-    publish.length + volume.length + Object.keys(label).length > 0 ||
-    servicePorts ||
-    useAliases ||
-    options.name !== undefined
-  )
-    usageError(
-      `${reason}, and cannot have ports, mounts, labels or names of its own`,
-      `Leave these options out. ${free}.`,
-    );
-  if (!isUp([service]))
-    throw new BlixardError("VM_STATE_CONFLICT", `${reason}, but it is stopped`, {
-      hint: `Start it with \`blixard compose start ${name}\`. ${free}.`,
-    });
+  const { reason, free } = textsOf(service);
+  if (options.volume.length + Object.keys(options.label).length > 0 || options.name !== undefined)
+    usageError(`${reason}, and cannot have mounts, labels or names of its own`, `Leave these options out. ${free}.`);
   const { plan } = await planFiles(withProgressOnStderr(context), request);
   if (plan.changes.some((change) => change.kind === kind && change.name === object))
     throw new BlixardError("VM_STATE_CONFLICT", `${reason}, but its image or its settings differ from the files`, {

@@ -1,4 +1,7 @@
-/** Stops, starts and restarts services, through the requests of their groups, VMs and jobs. */
+/**
+ * Stops, starts and restarts services, through the requests of their groups, VMs and jobs. If services share a VM, a
+ * request for some of them touches only their programs.
+ */
 import { durationMs } from "@bufbuild/protobuf/wkt";
 import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { type Job, JobService } from "#gen/api/blixard/v1/job_pb.ts";
@@ -17,7 +20,8 @@ import { waitForMembersToEnd } from "../group/change.ts";
 import { followRelease } from "../group/follow-release.ts";
 import { followRun } from "../job.ts";
 import type { OpenStack } from "./open-stack.ts";
-import { isActive, replicasOf, runnerOf } from "./replicas.ts";
+import { hasProgramIn, isActive, replicasOf, runnerOf } from "./replicas.ts";
+import { MAIN_PROGRAM } from "#model/program-names.ts";
 
 /** The services that one group, VM or job runs. */
 export type Runner = readonly [StackService, ...StackService[]];
@@ -34,8 +38,28 @@ export function runnersOf(services: readonly StackService[], names: readonly str
   );
 }
 
-export function isUp(runner: Runner): boolean {
-  return runner.flatMap(replicasOf).some(isActive);
+export function isUp(services: readonly StackService[]): boolean {
+  return services.flatMap(replicasOf).some(isActive);
+}
+
+function chosenOf(runner: readonly StackService[], names: readonly string[]): readonly StackService[] {
+  return runner.filter(({ name }) => names.includes(name));
+}
+
+/** Returns the runners in which a chosen service does not run. */
+export function withStoppedServices(runners: readonly Runner[], names: readonly string[]): readonly Runner[] {
+  return runners.filter((runner) => chosenOf(runner, names).some((service) => !isUp([service])));
+}
+
+/** Returns the programs of the chosen services. The list is empty if the request is for the whole runner. */
+function programsOf(runner: Runner, names: readonly string[]): string[] {
+  const all = withPrograms(runner);
+  const chosen = chosenOf(all, names);
+  return chosen.length === all.length ? [] : chosen.map(({ program }) => program || MAIN_PROGRAM);
+}
+
+function withPrograms(runner: Runner): readonly StackService[] {
+  return runner.filter((service) => (service.status?.vms ?? []).every((vm) => hasProgramIn(vm, service)));
 }
 
 /** @throws BlixardError USAGE if the verb would also hit a service that was not chosen */
@@ -45,7 +69,7 @@ export function refuseNeighbours(runners: readonly Runner[], names: readonly str
     const others = all.filter((name) => !names.includes(name));
     if (others.length === 0) continue;
     usageError(
-      `${all.join(" and ")} share data or a network, so they run in one VM, and cannot ${verb} one by one`,
+      `${all.join(" and ")} share data or a network, so they are one ${runner[0].kind === "vm" ? "VM" : runner[0].kind}, and cannot ${verb} one by one`,
       `Name all of them: \`blixard compose ${verb} ${[...names, ...others].join(" ")}\`.`,
     );
   }
@@ -85,57 +109,75 @@ function wavesOf({ project }: OpenStack, runners: readonly Runner[]): readonly (
 async function changeInWaves(
   { context }: OpenStack,
   waves: readonly (readonly Runner[])[],
+  names: readonly string[],
   done: string,
   change: (service: StackService, runner: Runner) => Promise<unknown>,
 ): Promise<void> {
   for (const wave of waves) {
     await forEachConcurrently(wave, CONCURRENT_CHANGES, async (runner) => {
-      await change(runner[0], runner);
-      await context.printer.note(...runner.map(({ name }) => `Service ${name} is ${done}.`));
+      if (chosenOf(withPrograms(runner), names).length > 0) await change(runner[0], runner);
+      await context.printer.note(...chosenOf(runner, names).map(({ name }) => `Service ${name} is ${done}.`));
     });
   }
 }
 
-/** @param force a VM gets no time to end. The members of a group always finish their requests */
-export function stopRunners(stack: OpenStack, runners: readonly Runner[], force = false): Promise<void> {
+/** @param force a VM gets no time to end. The members of a group always finish their requests, and a single program its stop */
+export function stopRunners(
+  stack: OpenStack,
+  runners: readonly Runner[],
+  names: readonly string[],
+  force = false,
+): Promise<void> {
   const { context } = stack;
   const { node } = context;
-  return changeInWaves(stack, wavesOf(stack, runners).toReversed(), "stopped", async ({ kind, object: name }) => {
+  const waves = wavesOf(stack, runners).toReversed();
+  return changeInWaves(stack, waves, names, "stopped", async ({ kind, object: name }, runner) => {
     if (kind === "job") return node.client(JobService).cancelJob({ name });
     if (kind === "group") {
       const group = await node.client(GroupService).updateGroup({ name, spec: { stopped: true } });
       return waitForMembersToEnd(context, group as ObjectOf, VM_TIMEOUT_MS, "stopped");
     }
-    const vm = requireVm(await node.client(VmService).stopVm({ vm: name, force }));
-    return waitForVm(context, startLimit(VM_TIMEOUT_MS), "stopped", vm);
+    const staysUp = isUp(runner.filter((service) => !names.includes(service.name)));
+    const request = staysUp ? { programs: programsOf(runner, names) } : { force };
+    const vm = requireVm(await node.client(VmService).stopVm({ vm: name, ...request }));
+    return waitForVm(context, startLimit(VM_TIMEOUT_MS), staysUp ? "running" : "stopped", vm);
   });
 }
 
-export function startRunners(stack: OpenStack, runners: readonly Runner[], timeoutMs?: number): Promise<void> {
+export function startRunners(
+  stack: OpenStack,
+  runners: readonly Runner[],
+  names: readonly string[],
+  timeoutMs?: number,
+): Promise<void> {
   const limit = startLimit(timeoutMs ?? VM_TIMEOUT_MS);
-  return changeInWaves(stack, wavesOf(stack, runners), "started", (service, runner) =>
-    start(stack.context, service, isUp(runner), limit),
+  return changeInWaves(stack, wavesOf(stack, runners), names, "started", (service, runner) =>
+    start(stack.context, service, { isRunning: isUp(runner), programs: programsOf(runner, names) }, limit),
   );
 }
 
-/** A group replaces one member after the other, so no request fails. */
-export function restartRunners(stack: OpenStack, runners: readonly Runner[]): Promise<void> {
+/** A group restarts one member after the other, so no request fails. */
+export function restartRunners(stack: OpenStack, runners: readonly Runner[], names: readonly string[]): Promise<void> {
   const { context } = stack;
-  return changeInWaves(stack, wavesOf(stack, runners), "restarted", async (service, runner) => {
-    const { kind, object: name } = service;
-    const limit = startLimit(VM_TIMEOUT_MS);
-    if (kind === "job" || !isUp(runner)) return start(context, service, false, limit);
-    if (kind === "group")
+  return changeInWaves(stack, wavesOf(stack, runners), names, "restarted", async (service, runner) => {
+    const { kind, object: name, status } = service;
+    const programs = programsOf(runner, names);
+    if (kind === "job" || !isUp(runner))
+      return start(context, service, { isRunning: false, programs }, startLimit(VM_TIMEOUT_MS));
+    if (kind === "group" && programs.length === 0)
       return followRelease(context, await context.node.client(GroupService).restartGroup({ name }), {});
-    const vm = requireVm(await context.node.client(VmService).restartVm({ vm: name }));
-    return waitForVm(context, limit, "restarted", vm);
+    for (const each of kind === "group" ? (status?.vms ?? []).map(({ id }) => id) : [name]) {
+      const vm = requireVm(await context.node.client(VmService).restartVm({ vm: each, programs }));
+      await waitForVm(context, startLimit(VM_TIMEOUT_MS), "restarted", vm);
+    }
+    return undefined;
   });
 }
 
 async function start(
   context: CommandContext,
   { kind, object: name }: StackService,
-  isRunning: boolean,
+  { isRunning, programs }: { readonly isRunning: boolean; readonly programs: string[] },
   limit: TimeLimit,
 ): Promise<unknown> {
   const { node } = context;
@@ -143,8 +185,10 @@ async function start(
     const group = await node.client(GroupService).updateGroup({ name, spec: { stopped: false } });
     return followRelease(context, group, { timeout: limit.timeoutMs });
   }
-  if (kind === "vm")
-    return waitForVm(context, limit, "running", requireVm(await node.client(VmService).startVm({ vm: name })));
+  if (kind === "vm") {
+    const vm = requireVm(await node.client(VmService).startVm({ vm: name, programs }));
+    return waitForVm(context, limit, "running", vm);
+  }
   const job = await node.client(JobService)[isRunning ? "getJob" : "runJob"]({ name });
   return followRun(context, job as ObjectOf<Job>, { timeout: limit.timeoutMs });
 }

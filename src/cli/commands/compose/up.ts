@@ -22,8 +22,9 @@ import {
   waitTimeoutOption,
 } from "./options.ts";
 import { readProject, withOverrides } from "./read-project.ts";
-import { isUp, refuseLongerTimeout, restartRunners, runnersOf, startRunners } from "./runners.ts";
+import { refuseLongerTimeout, restartRunners, runnersOf, startRunners, withStoppedServices } from "./runners.ts";
 import { createStackLog, lineOptions } from "./stack-log.ts";
+import { MAIN_PROGRAM } from "#model/program-names.ts";
 
 const upOptions = {
   detach: flag("End when the services are ready, and leave them running.", { short: "d" }),
@@ -89,20 +90,16 @@ export const composeUp = defineComposeCommand({
       only: isWhole ? undefined : { services: applied },
     });
     refuseOtherKinds(request.services ?? [], finishers, options);
-    await startRunners(
-      before,
-      kept.filter((runner) => !isUp(runner)),
-      options.waitTimeout,
-    );
+    await startRunners(before, withStoppedServices(kept, names), names, options.waitTimeout);
     await applyServices(context, request, options, options.waitTimeout);
 
     await using stack = await openStackOf(context, options, sources);
     const direct = named.length === 0 ? names : named;
     const forced = names.filter((name) => (direct.includes(name) ? options.forceRecreate : options.alwaysRecreateDeps));
-    await restartRunners(
-      stack,
-      runnersOf(stack.services, forced).filter(([service]) => hasOldGuest(before.services, service)),
-    );
+    const untouched = stack.services
+      .filter((service) => forced.includes(service.name) && hasOldProcess(before.services, service))
+      .map(({ name }) => name);
+    await restartRunners(stack, runnersOf(stack.services, untouched), untouched);
     if (options.detach || options.wait) return 0;
     const shown = options.attach.length > 0 ? options.attach : options.attachDependencies ? names : direct;
     const isChosen = (name: string): boolean => shown.includes(name) && !options.noAttach.includes(name);
@@ -184,9 +181,16 @@ function refuseOtherKinds(services: readonly StackService[], finishers: readonly
 }
 
 /** The apply has not restarted it. */
-function hasOldGuest(before: readonly StackService[], { name, kind, status }: StackService): boolean {
-  const guestsOf = (vms = status?.vms ?? []) =>
-    vms.flatMap(({ id, status: own }) => (own?.startTime ? `${id} ${own.startTime.seconds}` : []));
-  const earlier = guestsOf(before.find((service) => service.name === name)?.status?.vms ?? []);
-  return kind !== "job" && guestsOf().some((guest) => earlier.includes(guest));
+function hasOldProcess(before: readonly StackService[], { name, kind, program, status }: StackService): boolean {
+  const earlier = before.find((service) => service.name === name)?.status?.vms ?? [];
+  return (
+    kind !== "job" &&
+    (status?.vms ?? []).some(({ id, status: now }) => {
+      const then = earlier.find((vm) => vm.id === id)?.status;
+      const isRenewed =
+        then?.observedRestartGeneration !== now?.observedRestartGeneration &&
+        now?.programRestart?.programs.includes(program || MAIN_PROGRAM) === true;
+      return now?.startTime !== undefined && now.startTime.seconds === then?.startTime?.seconds && !isRenewed;
+    })
+  );
 }

@@ -1,38 +1,65 @@
 /** `blixard vm start`, `stop`, `restart`, `pause`, `resume`, `suspend`, `migrate` and `scrub` */
-import { defineCommand, flag, textOption } from "../../command.ts";
+import { anyText, defineCommand, flag, repeated, textOption } from "../../command.ts";
 import { usageError } from "../../usage-error.ts";
 import { changeVms, forceOption, operationOptions, vmsArgument } from "./vm-operation.ts";
+
+const programOption = (verb: string) =>
+  repeated("NAME", `${verb} only this program, while the others run on. The VM's own program is "main".`, anyText);
+
+/** The guest kills a program that ignores its stop signal after the stop timeout. */
+function refuseForcedPrograms(force: boolean, isPartial: boolean): void {
+  if (force && isPartial)
+    usageError("--force ends the whole guest, not single programs", "Leave it out, or give a shorter --stop-timeout.");
+}
 
 export const vmStart = defineCommand({
   summary: "Starts a VM.",
   arguments: { vm: vmsArgument },
-  options: operationOptions,
+  options: { program: programOption("Start"), ...operationOptions },
   examples: { "Start a VM and wait until its guest is ready": "blixard vm start web --wait" },
-  run: (context, { vm }, options) =>
-    changeVms(context, vm, { method: "startVm", goal: "running", verb: "started", options }),
+  run: (context, { vm }, { program: programs, ...options }) =>
+    changeVms(context, vm, { method: "startVm", fields: { programs }, goal: "running", verb: "started", options }),
 });
 
 export const vmStop = defineCommand({
   summary: "Stops a VM gracefully, or by force after a timeout.",
   arguments: { vm: vmsArgument },
-  options: { force: forceOption, ...operationOptions },
+  options: { force: forceOption, program: programOption("Stop"), ...operationOptions },
   examples: {
     "Shut down the guest, or force it to stop after its stop timeout": "blixard vm stop web --wait",
     "Force the guest to stop at once": "blixard vm stop web --force",
+    "Stop one of its programs": "blixard vm stop web --program worker",
   },
-  run: (context, { vm }, { force, ...options }) =>
-    changeVms(context, vm, { method: "stopVm", fields: { force }, goal: "stopped", options }),
+  run(context, { vm }, { force, program: programs, ...options }) {
+    refuseForcedPrograms(force, programs.length > 0);
+    const goal =
+      programs.length === 0 ? ({ goal: "stopped" } as const) : ({ goal: "running", verb: "changed" } as const);
+    return changeVms(context, vm, { method: "stopVm", fields: { force, programs }, ...goal, options });
+  },
 });
 
 export const vmRestart = defineCommand({
   summary: "Restarts a VM.",
   description:
-    "The VM gets its pending settings. If it served before, and does not serve with them for 20 seconds, its earlier settings return. With --wait, the command then fails with the reason.",
+    "The VM gets its pending settings. If it served before, and does not serve with them for 20 seconds, its earlier settings return. With --wait, the command then fails with the reason. With --program or --changed, a VM with several programs does not boot, and its routes hold requests until the restarted programs accept them. With --program, the settings stay pending if they also touch other programs.",
   arguments: { vm: vmsArgument },
-  options: { force: forceOption, ...operationOptions },
-  examples: { "Restart a VM and wait until its guest is ready": "blixard vm restart web --wait" },
-  run: (context, { vm }, { force, ...options }) =>
-    changeVms(context, vm, { method: "restartVm", fields: { force }, goal: "restarted", options }),
+  options: {
+    force: forceOption,
+    program: programOption("Restart"),
+    changed: flag("Restart only the programs that the pending settings touch. The VM boots if a setting needs that."),
+    ...operationOptions,
+  },
+  examples: {
+    "Restart a VM and wait until its guest is ready": "blixard vm restart web --wait",
+    "Restart one of its programs, without a boot": "blixard vm restart web --program worker --wait",
+  },
+  run(context, { vm }, { force, program: programs, changed: onlyChanged, ...options }) {
+    refuseForcedPrograms(force, programs.length > 0 || onlyChanged);
+    if (programs.length > 0 && onlyChanged)
+      usageError("--program and --changed exclude each other", "Give one of them.");
+    const fields = { force, programs, onlyChanged };
+    return changeVms(context, vm, { method: "restartVm", fields, goal: "restarted", options });
+  },
 });
 
 export const vmPause = defineCommand({

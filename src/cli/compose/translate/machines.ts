@@ -3,6 +3,7 @@
  *
  *   keeps running, no volume ─► group       shares a volume or a network with others ─► a program of their VM
  *   keeps running, a volume  ─► VM          runs to its end, by itself               ─► job
+ *                                           has a schedule, and the volume of a VM   ─► job that runs in that VM
  *
  * A service with a volume is a VM and not a group of one, because a VM also keeps the folders that its image declares.
  */
@@ -21,6 +22,10 @@ export interface Machine {
   readonly services: readonly [Service, ...Service[]];
   /** These would be further programs, but have no replicas. */
   readonly idle: readonly Service[];
+  /** Each of these is a job of its own, whose runs need the volumes and the networks of this VM. */
+  readonly borrowers: readonly Service[];
+  /** The job runs in the VM with this name. */
+  readonly runsIn?: string;
   readonly isJob: boolean;
   readonly hasVolumes: boolean;
 }
@@ -35,22 +40,35 @@ export function planMachines(
 ): readonly Machine[] {
   const volumesOf = (service: Service): readonly string[] =>
     mounts.get(service)?.flatMap((mount) => (mount.kind === "volume" ? mount.name : [])) ?? [];
-  return groupServices(services, volumesOf).map((members) => {
+  return groupServices(services, volumesOf).flatMap((members) => {
     // The VM ends with its main program, and is named after it.
     const servers = members.filter(({ role, count }) => role === "server" && count !== 0);
     const first = members.find(({ count }) => count !== 0) ?? members[0];
     const [main = first] = LIFETIMES.flatMap((wanted) => servers.filter(({ lifetime }) => lifetime === wanted));
-    const further = members.filter((service) => service !== main && service.count !== 0);
+    const hasVolumes = members.some((service) => volumesOf(service).length > 0);
+    const borrowers = members.filter(({ role }) => role === "triggered" && main.role === "server" && hasVolumes);
+    const others = members.filter((service) => service !== main && !borrowers.includes(service));
+    const further = others.filter(({ count }) => count !== 0);
     const machine: Machine = {
       name: objectName(translation.prefix, main.name),
       services: [main, ...further],
-      idle: members.filter((service) => service !== main && service.count === 0),
+      idle: others.filter(({ count }) => count === 0),
+      borrowers,
       isJob: main.role !== "server",
-      hasVolumes: members.some((service) => volumesOf(service).length > 0),
+      hasVolumes,
     };
     if (further.length > 0) reportSharing(translation, machine);
-    return machine;
+    return [machine, ...borrowers.map((service) => planBorrower(translation, service, machine))];
   });
+}
+
+function planBorrower({ prefix, report }: Translation, service: Service, { name: runsIn }: Machine): Machine {
+  report.note(
+    service.value,
+    `it needs the data or the network of VM ${runsIn}, so it runs in that VM, with its memory`,
+  );
+  const name = objectName(prefix, service.name);
+  return { name, services: [service], idle: [], borrowers: [], runsIn, isJob: true, hasVolumes: false };
 }
 
 type Members = readonly [Service, ...Service[]];
@@ -77,7 +95,7 @@ function groupServices(
   }
   // A service may wait for one program of a VM, and another program for that service. Then it has to be in the VM too.
   const edges = new Map<string, string[]>();
-  for (const { name, dependencies } of services)
+  for (const { name, dependencies } of services.filter(({ role }) => role !== "triggered"))
     edges.getOrInsert(leaderOf(name), []).push(...dependencies.map((each) => leaderOf(each.name)));
   const reachable = reachableFrom(edges);
   for (const one of edges.keys()) for (const other of reachable(one)) if (reachable(other).has(one)) unite(one, other);
@@ -100,7 +118,10 @@ function reportSharing({ report }: Translation, { name, services }: Machine): vo
   report.note(main.value, `${names} share data or a network, so they run in the VM ${name}, and need different ports`);
   for (const { role, value } of services) {
     if (role === "triggered")
-      report.refuse(value, `a job cannot have a volume that ${main.name} has all the time. Remove the mount.`);
+      report.refuse(
+        value,
+        `a scheduled job can share only the VM of a service that keeps running and has a volume, unlike ${main.name}. Give the job volumes and a network of its own.`,
+      );
   }
 }
 

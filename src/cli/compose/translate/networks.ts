@@ -162,7 +162,7 @@ export function aliasesOf(
   return [...named, ...containers.slice(0, Math.max(0, MAXIMUM_ALIASES - named.length))];
 }
 
-export function extraHostsOf({ report }: Translation, { services }: Machine): readonly string[] {
+export function extraHostsOf({ report }: Translation, services: readonly Service[]): readonly string[] {
   const hosts = services.flatMap(({ value }) => itemsOf(value, "extra_hosts"));
   const { gateways = [], others = [] } = Object.groupBy(hosts, (host) =>
     textOf(host).endsWith("=host-gateway") ? "gateways" : "others",

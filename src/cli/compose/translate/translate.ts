@@ -107,7 +107,8 @@ function declareMachine(translation: Translation, machine: Machine, plans: Plans
   const { prefix } = translation;
   const { name, services, isJob, hasVolumes } = machine;
   const [main] = services;
-  const networks = [...new Set(services.flatMap((service) => networksOf(translation, service)))];
+  const connected = machine.runsIn === undefined ? [...services, ...machine.borrowers] : [];
+  const networks = [...new Set(connected.flatMap((service) => networksOf(translation, service)))];
   const ports = publishedPortsOf(translation, machine);
   // Only a single VM can be tied to the machine that has an address.
   const isTied = ports.some(({ hostAddress }) => !isOnEveryMachine(hostAddress));
@@ -120,12 +121,13 @@ function declareMachine(translation: Translation, machine: Machine, plans: Plans
   table.set("labels", new Map([[SERVICE_LABEL, name], ...(hasVolumes ? [[DATA_LABEL, prefix] as const] : [])]));
   if (kind === "job") addTriggers(translation, machine, plans, table);
   else addCount(translation, machine, kind, table);
+  table.set("runs_in", machine.runsIn);
   addResources(translation, machine, table);
 
   table.set("network", networks.length === 0 ? undefined : prefix);
   if (networks.length > 0 && !isJob) table.set("aliases", aliasesOf(translation, machine, plans.services));
   table.set("hostname", hostnameOf(translation, main, kind === "group"), valueAt(main.value, "hostname"));
-  table.set("extra_hosts", extraHostsOf(translation, machine), valueAt(main.value, "extra_hosts"));
+  table.set("extra_hosts", extraHostsOf(translation, connected), valueAt(main.value, "extra_hosts"));
   const { shared = [], own = [] } = Object.groupBy(withoutRoutedPorts(translation, machine, ports), (port) =>
     needsService(translation, kind, port) ? "shared" : "own",
   );
@@ -136,8 +138,9 @@ function declareMachine(translation: Translation, machine: Machine, plans: Plans
   addPrograms(translation, machine, kind, plans, table);
   for (const { name: service, settings } of services) {
     const backup = valueAt(settings, "backup");
-    if (backup !== undefined && !hasVolumes) refuseBackup(translation, backup, plans.images.get(main));
-    declareBackup(translation, objectName(prefix, service), `${SERVICE_LABEL}=${name}`, backup);
+    if (backup !== undefined && !hasVolumes && machine.runsIn === undefined)
+      refuseBackup(translation, backup, plans.images.get(main));
+    declareBackup(translation, objectName(prefix, service), `${SERVICE_LABEL}=${machine.runsIn ?? name}`, backup);
     if (backup !== undefined) translation.attribute(service, "backup-policy", objectName(prefix, service));
   }
   return { machine, kind, ports, mayEnd, table, networks, hasClients: hasRoutes || ports.length > 0 };
@@ -200,10 +203,10 @@ function addTriggers(
   if (cron === undefined && (isAwaited || main.role === "triggered" || main.count === 0)) table.set("on_demand", true);
 }
 
-function addResources(translation: Translation, { services }: Machine, table: Table): void {
+function addResources(translation: Translation, { services, borrowers, runsIn }: Machine, table: Table): void {
   const [main] = services;
-  const limitsOf = (own: string, nested: string) =>
-    services.map(
+  const limitsOf = (own: string, nested: string, among: readonly Service[] = services) =>
+    among.map(
       ({ value }) => numberOf(value, own) || numberOf(value, "deploy", "resources", "limits", nested) || undefined,
     );
   const memoryLimits = limitsOf("mem_limit", "memory");
@@ -224,7 +227,7 @@ function addResources(translation: Translation, { services }: Machine, table: Ta
   });
   table.set(
     "memory",
-    wholeMebibytes(sumOf(memoryBytes)),
+    wholeMebibytes(sumOf([...memoryBytes, ...limitsOf("mem_limit", "memory", borrowers)])),
     valueAt(main.settings, "memory") ?? valueAt(main.value, "mem_limit"),
   );
   const cpuLimits = limitsOf("cpus", "cpus");
@@ -232,7 +235,7 @@ function addResources(translation: Translation, { services }: Machine, table: Ta
     sumOf(services.map(({ value }, index) => cpuLimits[index] ?? numberOf(value, "cpu_count") ?? 0)),
   );
   if (vcpus > 1) table.set("vcpus", vcpus, valueAt(main.value, "cpus"));
-  if (!cpuLimits.includes(undefined))
+  if (!cpuLimits.includes(undefined) && runsIn === undefined)
     table.set(
       "cpu_limit",
       Math.max(vmFields.cpuLimit.minimum, Number(sumOf(cpuLimits).toFixed(3))),
@@ -263,7 +266,7 @@ function addPrograms(
   const { services } = machine;
   const [main] = services;
   const volumesOf = (service: Service) => (mounts.get(service) ?? []).filter((mount) => mount.kind === "volume");
-  const volumeNames = new Set(services.flatMap(volumesOf).map(({ name }) => name));
+  const volumeNames = new Set([...services, ...machine.borrowers].flatMap(volumesOf).map(({ name }) => name));
   const foreign = Array.from(volumeNames, (name) => ({ name, path: `${FOREIGN_VOLUMES}/${name}` }));
   const patiencesMs: number[] = [];
   const modes: string[] = [];
@@ -281,7 +284,8 @@ function addPrograms(
     // A further program without any would get all of them, at the paths of the main one.
     const mounted = service === main ? [...asked, ...held] : asked.length > 0 ? asked : foreign.slice(0, 1);
     const inOrder = [...volumeNames].flatMap((volume) => mounted.filter((mount) => mount.name === volume));
-    own.set("volumes", (service === main ? inOrder : mounted).map(joinVolume), valueAt(value, "volumes"));
+    const key = machine.runsIn === undefined ? "volumes" : "borrowed_volumes";
+    own.set(key, (service === main ? inOrder : mounted).map(joinVolume), valueAt(value, "volumes"));
     if (role === "server" && (kind === "vm" || service !== main) && restartsAlways(value)) own.set("restart", "always");
     if (role === "server") patiencesMs.push(addCheck(translation, service, own, images.get(service)));
     // The VM is ready when each program has passed its check or has completed.

@@ -41,7 +41,7 @@ function findRestart(view: StoreView, target: DeclaredObject, authorship: Author
   const { intent } = vm;
   const request = (kind: "restart" | "stop" | "start"): Step =>
     stepFor(kind === "stop" ? "stop" : "restart", target, ({ vms }, given, signal) =>
-      vms.changeVm(kind, { ...given, vm: intent.id }, signal),
+      vms.changeVm(kind, { ...given, vm: intent.id, onlyChanged: kind === "restart" }, signal),
     );
   const [newest] = intent.operations;
   if (newest?.kind === "stop" && authorship.isOwn(newest))

@@ -10,6 +10,8 @@ import { detailsOfGroup, releaseStateName, servingMembersOf, versionText, warnin
 import { planAssigned } from "./plan-assigned.ts";
 import { assignedOf, goodOf, isInProgress, neededVersionsOf } from "./versions.ts";
 
+const OWN_GUESTS = { hint: "Each member has a guest of its own. Use a job, or a further program of that VM." };
+
 export const groupKind: Kind<Group> = defineKind({
   name: "group",
   plural: "groups",
@@ -37,7 +39,12 @@ export const groupKind: Kind<Group> = defineKind({
     "before",
   ],
   vm: {
-    fixed: { ...sharedFixed, restartPolicy: { value: "always", hint: "Members return after any exit. Use a job." } },
+    fixed: {
+      ...sharedFixed,
+      runsIn: OWN_GUESTS,
+      borrowedVolumes: OWN_GUESTS,
+      restartPolicy: { value: "always", hint: "Members return after any exit. Use a job." },
+    },
     pinned: neededVersionsOf,
     largestCount: (group) => Math.max(assignedOf(group).count, group.spec.max),
   },

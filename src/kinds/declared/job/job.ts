@@ -19,6 +19,7 @@ import { type AssignRequest, defineKind, type Kind, type KindView, type ObjectOf
 import { pinVm, sharedFixed, templateField } from "../../vm-settings.ts";
 import { detailsOfJob, explainJob, progressOf, runsAtCreation, runStateName, warningsOfJob } from "./job-texts.ts";
 import { activeRunOf, addRun, assignedOf, failedRunOf } from "./runs.ts";
+import { allNodesHave } from "#model/cluster/rolling-upgrade.ts";
 
 export const jobKind: Kind<Job> = defineKind({
   name: "job",
@@ -63,6 +64,7 @@ export const jobKind: Kind<Job> = defineKind({
     pinned: (job) => [settingsOf(job)],
   },
   normalize: normalizeJob,
+  validate: refuseRunsOnOlderNodes,
   assign: planAssigned,
   status(job, view, nowMs) {
     const run = activeRunOf(job);
@@ -104,6 +106,12 @@ export function refuseSecondRun(job: ObjectOf<Job> | undefined): void {
   const { name } = job.metadata;
   const hint = `Give the job \`on_demand = true\`, or use \`blixard job update ${name} --on-demand\`.`;
   throw invalid("spec.before", `job ${name} runs when it is created, and the release would run it again`, hint);
+}
+
+/** A leader of 0.2.0 would give each run a guest of its own, without the volumes. */
+function refuseRunsOnOlderNodes({ spec }: ObjectOf<Job>, view: KindView): void {
+  if (!spec.vm?.runsIn || allNodesHave(view.nodes(), "programRestarts")) return;
+  throw invalid("spec.vm.runsIn", "a node still has an earlier release", "Upgrade all nodes first.");
 }
 
 function normalizeJob(spec: JobSpec): JobSpec {

@@ -30,6 +30,8 @@ export function vmDirectoryOf(vmsDir: string, vmId: string) {
     guestPlan: join(root, "plan"),
     /** The same for the runtime of 0.2.0. */
     container: join(root, "container"),
+    /** Says which programs the running guest has, for the next daemon. It may contain passwords too. */
+    programs: join(root, "programs.json"),
     /** The files that the guest mounts. They may contain secrets. */
     filesArchive: join(root, "files.tar"),
     /** Data for cloud-init. It may contain secrets. */

@@ -58,6 +58,8 @@ import { adoptVolumes, requireVolume } from "#disks/qemu/volume-files.ts";
 import { egressRangesOf } from "#model/vm/vm-network.ts";
 import { dropFromBaseline } from "#disks/qemu/baseline-file.ts";
 import { withNodeKernel } from "./node-kernel.ts";
+import { hasFeature } from "#model/cluster/rolling-upgrade.ts";
+import { writeProgramRequest } from "../machine/program-request-file.ts";
 
 // Another program may take a chosen port before QEMU opens it.
 const PORT_ATTEMPTS = 3;
@@ -251,7 +253,14 @@ async function startMachine(launch: Launch, made: MadeParts): Promise<QemuMachin
   // It boots from the disks of a template, or arrives with its own. So it will never continue from the template.
   const isBeyondTemplate = saved === undefined ? request.image.guest !== undefined : saved.memory === "arriving";
   if (isBeyondTemplate) await replaceDurableFile(directory.continued, "");
-  const { plan, guestPlan, note, command } = planLaunch({ ...launch, ...made, hasVhost: await hasVhost(host) });
+  const canChangeOutput = hasFeature((await host.client()).hello, "programRestarts");
+  const { plan, guestPlan, note, command } = planLaunch({
+    ...launch,
+    ...made,
+    canChangeOutput,
+    hasVhost: await hasVhost(host),
+  });
+  if (note.takesPlans === true) await writeProgramRequest(directory, request);
   await tracing.span(vmFiles, { attributes: vmAttributes(request) }, () =>
     writeGuestFiles(launch, { plan, guestPlan }),
   );

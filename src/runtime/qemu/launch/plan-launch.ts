@@ -18,7 +18,7 @@ import { POWER_OFF_LINE } from "../channel/frames.ts";
 import type { GuestPlan } from "../../guest/plan-format.ts";
 import { secretPlacesOf } from "../../guest/plan-secrets.ts";
 import { earlierContainerSettings } from "../saved/earlier-container-settings.ts";
-import { planGuestOf } from "./guest-plan.ts";
+import { planGuestOf } from "../plan/guest-plan.ts";
 import { requireTscFrequency } from "../host/host-tsc.ts";
 import type { DiskAccess } from "../host/host-io.ts";
 import { planGroupLimits } from "../plan/group-limits.ts";
@@ -26,7 +26,7 @@ import { planDevices } from "../plan/guest-devices.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import { planKernelCommandLine } from "../plan/kernel-command-line.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
-import { guestDiskWord, slotsOf } from "../plan/disk-arguments.ts";
+import { guestDiskWord, imageSlotsOf, slotsOf } from "../plan/disk-arguments.ts";
 import { planQemuArguments } from "../plan/qemu-arguments.ts";
 import {
   AGENT_CHANNEL,
@@ -53,6 +53,7 @@ import { egressRangesOf } from "#model/vm/vm-network.ts";
 import { hasSecrets } from "#model/secret/vm-secrets.ts";
 import { mustReport } from "../guest/guest-readiness.ts";
 import { imagesOfPrograms } from "#model/vm/vm-programs.ts";
+import { imagesBesideRoot, planImageDisks } from "../plan/image-disks.ts";
 
 /** Every step of a launch gets this. */
 export interface Launch {
@@ -72,6 +73,8 @@ export interface MadeParts {
 
 interface LaunchInput extends Omit<Launch, "signal">, MadeParts {
   readonly hasVhost: boolean;
+  /** The guardian can hide the secrets of later programs. Default: false. */
+  readonly canChangeOutput?: boolean;
 }
 
 export interface LaunchPlan {
@@ -86,7 +89,8 @@ export interface LaunchPlan {
 export function planLaunch(input: LaunchInput): LaunchPlan {
   const hardware = planHardware(input.request, input.host, input.saved?.machine);
   const plan = planMachine(input, hardware);
-  const guestPlan = input.request.image.config && planGuestOf(input.request, { accelerator: plan.accelerator });
+  const guestPlan =
+    input.request.image.config && planGuestOf(input.request, { ...plan, ...imageSlotsOf(plan.imageDisks) });
   const note = { ...planNote(input, plan, hardware), secretPlaces: guestPlan && secretPlacesOf(guestPlan) };
   return { plan, guestPlan, note, command: planCommand(input, plan, note) };
 }
@@ -113,6 +117,8 @@ function planMachine(input: LaunchInput, hardware: BareMachine): QemuPlan {
     throw new BlixardError("IMAGE_INVALID", `image ${spec.image} has neither a kernel nor a disk`);
   }
   const hasKernel = bootsKernel(image);
+  // A guest that has got other files since its boot still has the device of that time, and no longer reads it.
+  const hasFiles = saved?.machine.devices.filesDisk ?? spec.files.length > 0;
   return {
     vmId,
     vmName,
@@ -127,16 +133,19 @@ function planMachine(input: LaunchInput, hardware: BareMachine): QemuPlan {
     kernel: hasKernel ? { hasInitrd: image.initrdPath !== undefined } : undefined,
     firmware: image.disk?.firmware ?? "bios",
     disks: disks.map((disk) => atSavedSlot(disk, saved?.machine)),
-    ...(spec.programs.length > 0 && { programDisks: planProgramDisks(request) }),
+    ...planProgramImages(input, hardware),
     diskAccess,
     network: network.network,
-    devices: planDevices({ ...request, machineType: hardware.machineType, hasVhost, saved }),
+    devices: {
+      ...planDevices({ ...request, machineType: hardware.machineType, hasVhost, saved }),
+      ...(hardware.runtime !== undefined && { filesDisk: hasFiles }),
+    },
     traceparent: trace === undefined ? undefined : formatTraceparent(trace),
     hasReadyCommand: spec.readyCommand !== "",
     ...(usesHealthCheck(request) && { hasHealthCheck: true }),
     ...(saved === undefined && image.config !== undefined && { hasGuestPlan: true }),
     hasContainerSettings: hardware.runtime === undefined && earlierContainerSettings(spec) !== undefined,
-    ...(spec.files.length > 0 && { hasFiles: true }),
+    ...(hasFiles && { hasFiles }),
     hasSecrets: hasSecrets(spec),
     guestDisks: spec.disks.map((disk, index) => guestDiskWord(disk, disk.volume?.slot ?? index)),
     hasBaggage: hardware.hasBaggage,
@@ -145,6 +154,26 @@ function planMachine(input: LaunchInput, hardware: BareMachine): QemuPlan {
     hasFrequentMetrics: request.hasFrequentMetrics,
     memory: saved === undefined ? undefined : { kind: saved.memory },
   };
+}
+
+/** @throws BlixardError IMAGE_INVALID */
+function planProgramImages({ request, saved }: LaunchInput, { runtime }: BareMachine): Partial<QemuPlan> {
+  const { spec, image, programControl } = request;
+  if (runtime !== undefined) {
+    const imageDisks = planImageDisks(imagesBesideRoot(request), saved && (saved.machine.imageSlots ?? []));
+    return imageDisks.length === 0 ? {} : { imageDisks };
+  }
+  const hasOtherMain = (image.programImages?.get("") ?? image).digest !== image.digest;
+  if (hasOtherMain || (programControl?.stopped.length ?? 0) > 0) {
+    throw new BlixardError(
+      "IMAGE_INVALID",
+      `the runtime in image ${spec.image} cannot stop or replace single programs`,
+      {
+        hint: "Start all programs, or import the image without a kernel of its own.",
+      },
+    );
+  }
+  return spec.programs.length === 0 ? {} : { programDisks: planProgramDisks(request) };
 }
 
 /** @throws BlixardError IMAGE_INVALID */
@@ -185,6 +214,10 @@ function planNote(input: LaunchInput, plan: QemuPlan, hardware: BareMachine): In
       (hardware.runtime !== undefined || supportsPrograms(image)) && spec.stopTimeoutMs === 0
         ? USUAL_GRACE_PERIOD_MS
         : undefined,
+    // The programs of a template's guest have the IDs that the template's settings gave them.
+    ...(hardware.runtime !== undefined &&
+      input.canChangeOutput === true &&
+      (saved === undefined || image.guest === undefined) && { takesPlans: true }),
     renewCommand: spec.renewCommand,
     publishedPorts: network.publishedPorts,
     disks: disks.map((disk) => disk.name),
@@ -198,7 +231,7 @@ function planNote(input: LaunchInput, plan: QemuPlan, hardware: BareMachine): In
     groupLimits: planGroupLimits(plan, { cpuLimit: spec.cpuLimit, reservedMemoryBytes: host.reservedMemoryBytes }),
     machine: {
       plan,
-      saved: { ...hardware, devices: plan.devices, ...slotsOf(plan.disks) },
+      saved: { ...hardware, devices: plan.devices, ...slotsOf(plan.disks), ...imageSlotsOf(plan.imageDisks) },
       replacedBootMs: saved?.bootMs,
     },
   };
@@ -223,7 +256,9 @@ function planCommand(input: LaunchInput, plan: QemuPlan, note: InstanceNote): Gu
     reads: [
       ...new Set([
         ...plan.disks.flatMap(({ base }) => base?.layerPaths ?? []),
-        ...(plan.programDisks ?? []).flatMap(({ path, layerPaths = [] }) => [path, ...layerPaths]),
+        ...[...(plan.programDisks ?? []), ...(plan.imageDisks ?? []).map(({ base }) => base)].flatMap(
+          ({ path, layerPaths = [] }) => [path, ...layerPaths],
+        ),
       ]),
     ],
     network: namespacePath === undefined ? (needsHostNetwork ? "host" : "none") : { namespacePath },

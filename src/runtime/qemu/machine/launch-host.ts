@@ -42,7 +42,6 @@ export interface LaunchHost extends Omit<MachineEnvironment, "host"> {
   readonly diskAccess: (mayUseIoUring: boolean) => Promise<DiskAccess>;
   /** Memory that no VM gets: it is for the node, the system and the hypervisors. */
   readonly reservedMemoryBytes: number;
-  readonly logBytes?: number | undefined;
   readonly sealedMemory: SealedMemory;
   readonly renewals: RenewalQueue;
   /** Creates the machine for a started guest and registers it for reports. */

@@ -45,6 +45,7 @@ export interface MachineEnvironment {
   readonly client: () => Promise<GuardianClient>;
   readonly clock: Clock;
   readonly telemetry: Telemetry;
+  readonly logBytes?: number | undefined;
 }
 
 export interface MachineSecrets {

@@ -59,6 +59,7 @@ import { createMachineVolumes, type MachineVolumes } from "#disks/qemu/machine-v
 import { deletePreviousRoots } from "#disks/qemu/root-disk.ts";
 import { hasDiskFault } from "#disks/qemu/disk-fault.ts";
 import { query } from "../monitor/qmp-query.ts";
+import { createQemuPrograms } from "./qemu-programs.ts";
 
 export interface QemuMachine extends Machine, ConnectedGuest, RenewingGuest {
   readonly note: InstanceNote;
@@ -195,6 +196,7 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
     migration,
     diskCopy,
     guest: agent,
+    programs: note.takesPlans === true ? createQemuPrograms(parts, volumes) : undefined,
     connectNetwork: note.holdsNetwork === true ? () => setLink(parts, true) : undefined,
     pause: pause.pause,
     resume: pause.resume,

@@ -5,6 +5,7 @@ import { programDiskName } from "#model/vm/vm-programs.ts";
 import { baseNode } from "./base-node.ts";
 import { SCSI_CONTROLLER } from "./guest-devices.ts";
 import { openedFile, type QemuDisk, type QemuPlan } from "./qemu-plan.ts";
+import { FIRST_IMAGE_SLOT, type ImageDisk, planImageDevice } from "./image-disks.ts";
 
 /** No name of a disk contains a dot. The name of a node has at most 31 characters. */
 const VOLUME_SUFFIX = ".v";
@@ -47,13 +48,29 @@ export function planVolumeDevice(
 }
 
 export function slotsOf(disks: readonly Pick<QemuDisk, "name" | "slot">[]): Pick<SavedMachine, "diskSlots"> {
+  const diskSlots = namesBySlot(disks);
+  return diskSlots.length === 0 ? {} : { diskSlots };
+}
+
+export function imageSlotsOf(disks: readonly Omit<ImageDisk, "base">[] = []): Pick<SavedMachine, "imageSlots"> {
+  const imageSlots = namesBySlot(disks.map(({ serial, slot }) => ({ name: serial, slot: slot - FIRST_IMAGE_SLOT })));
+  return imageSlots.length === 0 ? {} : { imageSlots };
+}
+
+function namesBySlot(disks: readonly Pick<QemuDisk, "name" | "slot">[]): readonly string[] {
   const length = Math.max(0, ...disks.map(({ slot = -1 }) => slot + 1));
-  const nameAt = (index: number): string => disks.find(({ slot }) => slot === index)?.name ?? "";
-  return length === 0 ? {} : { diskSlots: Array.from({ length }, (_, index) => nameAt(index)) };
+  return Array.from({ length }, (_, index) => disks.find(({ slot }) => slot === index)?.name ?? "");
 }
 
 export function volumeArguments(plan: QemuPlan, disk: QemuDisk): string[] {
-  const { node, device } = planVolumeDevice(plan, disk);
+  return scsiArguments(planVolumeDevice(plan, disk));
+}
+
+export function imageDiskArguments(disk: ImageDisk): string[] {
+  return scsiArguments(planImageDevice(disk));
+}
+
+function scsiArguments({ node, device }: { readonly node: object; readonly device: object }): string[] {
   const properties = Object.entries(device).map(([key, value]) => `${key}=${value}`);
   return ["-blockdev", JSON.stringify(node), "-device", properties.join()];
 }
@@ -75,6 +92,7 @@ export function rootDiskArguments(plan: QemuPlan, disk: QemuDisk): string[] {
   ];
 }
 
+/** The runtime of 0.2.0 finds the images of its programs only as such disks. */
 export function programDiskArguments(disk: DiskBase, index: number): string[] {
   const name = programDiskName(index);
   const node = { ...baseNode(disk, disk.path), "node-name": name };

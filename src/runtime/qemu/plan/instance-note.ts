@@ -27,6 +27,8 @@ export interface InstanceNote {
   readonly gracePeriodMs?: number | undefined;
   /** Undefined: the guest has no plan. */
   readonly secretPlaces?: SecretPlaces | undefined;
+  /** It can get other programs while it runs. */
+  readonly takesPlans?: boolean | undefined;
   /** Runs after the renewal of a guest from a template. Empty: none. */
   readonly renewCommand: string;
   readonly publishedPorts: readonly PublishedPort[];

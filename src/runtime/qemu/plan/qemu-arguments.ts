@@ -8,7 +8,7 @@
  * command line on its monitor (`-preconfig`) before it creates the machine, and reads baggage from a file.
  */
 import { settingsServiceStrings } from "../seed/guest-settings-service.ts";
-import { programDiskArguments, rootDiskArguments, volumeArguments } from "./disk-arguments.ts";
+import { imageDiskArguments, programDiskArguments, rootDiskArguments, volumeArguments } from "./disk-arguments.ts";
 import { deviceArguments, tapOptions } from "./guest-devices.ts";
 import {
   AGENT_CHANNEL,
@@ -55,6 +55,7 @@ export function planQemuArguments(plan: QemuPlan): string[] {
     ...(plan.hasFiles ? readOnlyDiskArguments(plan, "filesArchive", "blixard-files") : []),
     ...deviceArguments(plan.devices),
     ...plan.disks.flatMap((disk) => (disk.slot === undefined ? [] : volumeArguments(plan, disk))),
+    ...(plan.imageDisks ?? []).flatMap(imageDiskArguments),
     ...kernelArguments(plan),
     ...firmwareArguments(plan),
     ...option("-sandbox", "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny"),

@@ -4,6 +4,7 @@ import type { Device } from "#process/jail/own-devices.ts";
 import type { DiskBase, DiskFirmware, DiskFormat, GuestDevices } from "#model/image/image.ts";
 import type { GuestLease } from "#network/guest-interface.ts";
 import type { DiskAccess } from "../host/host-io.ts";
+import type { ImageDisk } from "./image-disks.ts";
 
 /** Channel of Blixard's agent. */
 export const AGENT_CHANNEL = "agent";
@@ -38,6 +39,8 @@ export interface QemuPlan {
   readonly disks: readonly QemuDisk[];
   /** The roots of further programs lie on these disks, which nobody writes to. Their order is that of `imagesOfPrograms`. */
   readonly programDisks?: readonly DiskBase[];
+  /** A guest with the node's runtime has these instead. */
+  readonly imageDisks?: readonly ImageDisk[];
   /** Undefined: as QEMU does by default. */
   readonly diskAccess?: DiskAccess | undefined;
   readonly network: QemuNetwork | undefined;

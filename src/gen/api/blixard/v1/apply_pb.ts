@@ -1311,7 +1311,8 @@ export type FieldChange = Message<"blixard.v1.FieldChange"> & {
 
   /**
    * The change takes effect "at-once", when a paused VM is resumed ("resume"), at the "next-start", with a
-   * "new-root-disk", with a "release" of a group, or at the "next-run" of a job.
+   * "new-root-disk", with a "program-restart" that needs no boot, with a "release" of a group,
+   * or at the "next-run" of a job.
    *
    * @generated from field: string cost = 2;
    */
