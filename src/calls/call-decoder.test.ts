@@ -62,6 +62,26 @@ describe("times", () => {
     assert.deepEqual(tap.times, ["SELECT a FROM t 5003 ms", "(prepare) SELECT b FROM t 70 ms"]);
   });
 
+  test("the time between a preparation without a Sync and its execution is not part of a call", () => {
+    const [tap, line] = joined();
+    const prepare = (name: string): Turn => ["client", join(pg.parse(name, `SELECT ${name} FROM t`), pg.message("H"))];
+    const execute = (name: string): Turn => ["client", join(pg.bind(name, "1"), pg.execute(), pg.sync)];
+    tap.play(line, prepare("a"), 1, ["server", pg.parsed], 9_000, execute("a"), 2, DONE);
+    tap.play(line, prepare("b"), 500, ["server", pg.parsed], 1, execute("b"), 2, DONE);
+    tap.play(line, prepare("c"), 1, ["server", pg.parsed]);
+    tap.add(line.frame("server", "", FIN));
+    assert.deepEqual(tap.times, ["SELECT a FROM t 2 ms", "SELECT b FROM t 503 ms"]);
+  });
+
+  test("a BEGIN that is sent together with a slow statement does not get that statement's time", () => {
+    const [tap, line] = joined();
+    const run = (text: string): Buffer => join(pg.parse("", text), pg.bind("", "1"), pg.execute());
+    const answer = join(pg.parsed, pg.bound, pg.complete);
+    tap.play(line, ["client", join(run("BEGIN"), run("SELECT a FROM t"), pg.sync)], 5_000);
+    tap.play(line, ["server", join(answer, answer, pg.ready)]);
+    assert.deepEqual(tap.times, ["BEGIN 0 ms", "SELECT a FROM t 5000 ms"]);
+  });
+
   test("the end of a connection completes an answer without a length, and aborts other calls", () => {
     const tap = new Tap();
     const [old, closed, reset, events] = [tap.connect(), tap.connect(), tap.connect(), tap.connect()];
@@ -432,4 +452,14 @@ describe("memory", () => {
       decoder.addPacket(linkTypes.raw, frame, 14, frame.length, 0);
     assert.deepEqual(asked, [40_000]);
   });
+});
+
+test("a value that the database has taken for an unknown name is masked, and a missing column is still named", () => {
+  const [tap, line] = joined();
+  const unknown: Turn = ["server", join(pg.error("42703", "no such column"), pg.ready)];
+  tap.play(line, query('SELECT a FROM t WHERE b = "ogtiwuna"'), unknown, query("SELECT discount FROM t"), unknown);
+  assert.deepEqual(
+    tap.ended.map(({ shape }) => shape.text),
+    ['SELECT a FROM t WHERE b = "?"', "SELECT discount FROM t"],
+  );
 });

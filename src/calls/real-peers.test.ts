@@ -24,7 +24,7 @@ test("headers that nghttp2 has compressed are read, also after its table has evi
     stream.respond({ ":status": Number(headers["x-status"]) }, { endStream: true });
   });
   const session = http2.connect("http://shop.example", { createConnection: () => client });
-  const words = ["abcdefghijk", "lmnopqrstu", "vwaxyaz", "ABCDEFG", "HIJKLMN", "OPQRSTU", "VWXYZ", "a-b_c.d~e,f:g"];
+  const words = ["abcdefg/hijk", "lmnopqr/stu", "vwaxyaz", "ABCDEFG", "HIJKLMN", "OPQRSTU", "VWXYZ", "a-b_c.d/~e,f:g"];
   const expected: unknown[] = [];
   for (let index = 0; index < 300; index++) {
     const path = `/${words[index % words.length]}/${987_650 + index}`;

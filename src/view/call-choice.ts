@@ -109,7 +109,10 @@ export function attributesOfRow(row: CallRow, { period, group }: ListCallsRespon
     redis: { "db.operation.name": operation },
     grpc: { "rpc.method": operation },
   };
-  const ofHttp = { "http.request.method": method, [isServed ? "http.route" : "url.template"]: target };
+  const ofHttp = {
+    "http.request.method": method === "HTTP" ? "_OTHER" : method,
+    [isServed ? "http.route" : "url.template"]: target,
+  };
   const ofWait = owner === caller ? { "blixard.call.callee": `${callee?.kind}/${callee?.name}` } : {};
   const all = {
     [`blixard.${owner?.kind}.name`]: owner?.name ?? "",

@@ -290,7 +290,7 @@ describe("the spans and the other counts of the edge", { skip }, () => {
     assert.deepEqual([long.attributes["url.path"].length, long.caller], [256, undefined]);
     await get("https://traced.test/reset/k7Qx2mZp9Lw4Tz8Bn3Vc");
     const reset = await waitFor("the third span", () => spansOf("traced")[2]);
-    assert.match(reset.attributes["url.path"], /^\/reset\/\W+$/);
+    assert.equal(reset.attributes["url.path"], "/reset/(not shown)");
     assert.ok((reset.sourcePort ?? 0) > 0, "the VM's node finds the request by the port");
   });
 

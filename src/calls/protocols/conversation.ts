@@ -5,7 +5,7 @@
 import type { TraceContext } from "#base/trace-context.ts";
 import type { Call, CallListener, CallShape, Connection, LossReason, Outcome } from "../call.ts";
 import type { MemoryBudget } from "../memory-budget.ts";
-import { LONGEST_SHAPE } from "../shapes/fold-sql.ts";
+import { LONGEST_SHAPE, withoutDoubtfulNames } from "../shapes/fold-sql.ts";
 import type { ShapeCache } from "../shapes/shape-cache.ts";
 
 export type Side = "client" | "server";
@@ -49,6 +49,10 @@ export const MOST_OPEN_CALLS = 16_384;
 const MOST_STEPS_BETWEEN_CALLS = 4;
 /** These are the codes of PostgreSQL and of MySQL. */
 const SYNTAX_ERRORS: ReadonlySet<string> = new Set(["42601", "1064"]);
+/** These say that a column, a table, a function, another object or a database does not exist. */
+const UNKNOWN_NAME_ERRORS: ReadonlySet<string> = new Set(
+  "42703 42P01 42883 42704 3D000 1054 1146 1305 1049".split(" "),
+);
 /** These are the turn in which the place is found again, and the one after it. */
 const DOUBTED_TURNS = 2;
 /** The call, and what a parser keeps beside it. */
@@ -202,9 +206,8 @@ export class Conversation {
   endByStatus(call: OpenCall): void {
     const { shape, status } = call;
     if (status === undefined) return this.end(call, "answered");
-    // What the database cannot parse often has a value without its quotes, which looks like names to the masking.
-    const isUnparsed = SYNTAX_ERRORS.has(status) && shape.operation !== "_OTHER";
-    this.end(isUnparsed ? this.#replace(call, { ...shape, text: `${shape.summary} …` }) : call, "failed");
+    const safeShape = shapeAfterError(shape, status);
+    this.end(safeShape === shape ? call : this.#replace(call, safeShape), "failed");
   }
 
   /** A database takes its locks while it prepares a statement, so a slow preparation is part of the call. */
@@ -317,6 +320,13 @@ export class Conversation {
 export function hasNoRoomWithoutCall(steps: readonly { readonly call?: OpenCall | undefined }[]): boolean {
   if (steps.length < MOST_STEPS_BETWEEN_CALLS) return false;
   return steps.slice(-MOST_STEPS_BETWEEN_CALLS).every(({ call }) => call === undefined);
+}
+
+/** What the database does not understand often has a value without its quotes, which looks like names to the masking. */
+function shapeAfterError(shape: CallShape, status: string): CallShape {
+  if (UNKNOWN_NAME_ERRORS.has(status)) return withoutDoubtfulNames(shape);
+  if (!SYNTAX_ERRORS.has(status) || shape.operation === "_OTHER") return shape;
+  return withoutDoubtfulNames({ ...shape, text: `${shape.summary} …` });
 }
 
 function bytesOf({ shape, path }: OpenCall): number {

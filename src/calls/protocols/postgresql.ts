@@ -27,6 +27,7 @@ const EXAMINED_BYTES = 512;
 const startupCodes = { cancel: 80_877_102, tls: 80_877_103, gss: 80_877_104 } as const;
 const REQUEST_TYPES = "BCDEFHPQSXcdfp";
 const ANSWER_TYPES = "123ACDEGHIKNRSTVWZcdnstv";
+const NEVER_WAITING: ReadonlySet<string> = new Set(["BEGIN", "START", "SAVEPOINT", "SET"]);
 
 const CONNECT = namedShape("postgresql", "CONNECT", "(connect)");
 const FUNCTION_CALL = namedShape("postgresql", "CALL", "(function call)");
@@ -289,11 +290,8 @@ class Answers extends Messages {
       case "T":
         this.#rows ??= 0;
         return;
-      case "1": {
-        const step = this.#session.steps.find((each) => each.kind === "sync" || each.awaitsParse);
-        if (step !== undefined && step.kind !== "sync") step.awaitsParse = false;
-        return;
-      }
+      case "1":
+        return this.#completeParse();
       case "C":
       case "I":
       case "s":
@@ -309,6 +307,17 @@ class Answers extends Messages {
     }
   }
 
+  #completeParse(): void {
+    const { steps } = this.#session;
+    const step = steps.find((each) => each.kind === "sync" || each.awaitsParse);
+    if (step === undefined || step.kind === "sync") return;
+    step.awaitsParse = false;
+    // asyncpg asks for this answer with a Flush. No Sync follows, and the execution may come much later, or never.
+    if (step !== steps[0] || steps.some(({ kind }) => kind !== "parse")) return;
+    steps.shift();
+    this.conversation.endPreparation(step.call);
+  }
+
   #completeExecution(): void {
     const { steps } = this.#session;
     let step = steps[0];
@@ -322,7 +331,10 @@ class Answers extends Messages {
     // The Sync commits, which takes time and can fail.
     if (steps[1] === SYNC) return void (step.kind = "done");
     steps.shift();
-    this.conversation.endByStatus(step.call);
+    // JDBC and Npgsql send BEGIN together with the first statement, and the server holds its answer back until that is done.
+    if (steps.length > 0 && NEVER_WAITING.has(step.call.shape.operation))
+      this.conversation.end(step.call, "answered", undefined, step.call.startMs);
+    else this.conversation.endByStatus(step.call);
   }
 
   #completeBatch(): void {

@@ -3,7 +3,7 @@
  * written like names, and folds lists and generated names, so that a program has few shapes. Pure.
  */
 import type { CallShape } from "../call.ts";
-import { maskName } from "./mask-names.ts";
+import { maskName, type Strictness } from "./mask-names.ts";
 import { DROPPED, type SqlDialect } from "./scrub-sql.ts";
 import { namedShape } from "./shape-cache.ts";
 
@@ -21,6 +21,9 @@ const VERBS: ReadonlySet<string> = new Set(
   REPLACE RESET REVOKE ROLLBACK SAVEPOINT SELECT SET SHOW START STOP TABLE TRUNCATE UNLISTEN UNLOCK UPDATE USE VACUUM
   VALUES WITH XA`.split(/\s+/),
 );
+
+/** Programs name databases and accounts after their customers, or at random. */
+const TAKES_NAMES_OF_USERS = /^(?:USE|GRANT|REVOKE|(?:CREATE|ALTER|DROP) (?:DATABASE|SCHEMA|USER|ROLE))\b/i;
 
 const NAME = String.raw`["\x60]?[\p{L}\p{M}\d_$?]+["\x60]?`;
 const CAST = String.raw`::[\w."]{1,64}(?: (?:varying|precision|with(?:out)? time zone))?(?:\[\])?`;
@@ -105,10 +108,22 @@ function verbOf(statement: string): string {
   return /^[( ]*([a-z]+)(?![\w$])/i.exec(statement)?.[1] ?? "";
 }
 
-function foldStatement(statement: string): string {
-  let text = statement.replaceAll(/[\p{L}\p{M}\d_$]{4,}/gu, (name) =>
-    /^[a-z_]{1,7}$/i.test(name) ? name : maskName(name),
+function maskNames(text: string, strictness: Strictness): string {
+  return text.replaceAll(/[\p{L}\p{M}\d_$]{4,}/gu, (name) =>
+    /^[a-z_]{1,7}$/i.test(name) || isSqlVerb(name) ? name : maskName(name, strictness),
   );
+}
+
+/** A name that the database does not know may be a value that has lost its quotes, or has the wrong ones. */
+export function withoutDoubtfulNames(shape: CallShape): CallShape {
+  const [text, summary] = [maskNames(shape.text, "strict"), maskNames(shape.summary, "strict")];
+  return text === shape.text
+    ? shape
+    : { ...shape, text, summary, target: shape.target && maskNames(shape.target, "strict") };
+}
+
+function foldStatement(statement: string): string {
+  let text = maskNames(statement, TAKES_NAMES_OF_USERS.test(statement) ? "strict" : "lenient");
   for (const [rule, replacement, onlyIn] of FOLDS)
     if (onlyIn?.test(text) !== false) text = text.replace(rule, replacement);
   return text;

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
 import { test } from "node:test";
 import { maskHostName, maskName } from "./mask-names.ts";
 import { foldPath, grpcShape, LONGEST_TARGET_BYTES, maskPath } from "./mask-path.ts";
@@ -28,6 +29,10 @@ test("a span keeps words and numbers of a path, and counting folds the numbers t
     ["/users/ann@example.com/cards/4111111111111111", "/users/(not shown)/cards/(not shown)", "/users/{id}/cards/{id}"],
     ["/shop;jsessionid=abc/cart", "/(not shown)/cart", "/{id}/cart"],
     ["http://ann:swordfish@example.com/orders", "/orders", "/orders"],
+    ["/orders/ORD-4711/pin/4711", "/orders/ORD-4711/pin/(not shown)", "/orders/{id}/pin/{id}"],
+    ["/s/48151623/123-45-6789", "/s/(not shown)/(not shown)", "/s/{id}/{id}"],
+    ["/cards/4111-1111-1111-1111", "/cards/(not shown)", "/cards/{id}"],
+    ["/confirm-your-subscription-xK9-pQ_2rT", "/(not shown)", "/{id}"],
     ["/a/b/c/d/e/f/g/h/i/j", "/a/b/c/d/e/f/g/h/i/j", "/a/b/c/d/e/f/g/h/*"],
   ] as const;
   assert.deepEqual(
@@ -35,6 +40,46 @@ test("a span keeps words and numbers of a path, and counting folds the numbers t
     cases,
   );
   assert.equal(maskPath("example.com:443"), undefined);
+});
+
+test("the paths and hosts of common programs stay readable", () => {
+  const paths = `/customers /api/v2/orders /xmlrpc.php /wp-login.php /wp-json/wp/v2/posts /wp-content/uploads /checkout
+    /dashboard /feedback /actuator/prometheus /.well-known/openid-configuration /swagger-ui/index.html /phpmyadmin
+    /rails/active_storage/representations /admin/jsi18n /socket.io /graphql /healthz /api/TodoItems /WeatherForecast
+    /apis/apps/v1beta1/namespaces /en-US/e2e-tests /favicon.ico /bestellungen/warenkorb /utilisateurs /productos`.split(
+    /\s+/,
+  );
+  assert.deepEqual(paths.map(maskPath), paths);
+  const hosts =
+    `sqs.eu-central-1.amazonaws.com storage.googleapis.com api.sendgrid.com cdn.jsdelivr.net api.wordpress.org
+    raw.githubusercontent.com events.pagerduty.com login.microsoftonline.com elasticsearch`.split(/\s+/);
+  assert.deepEqual(hosts.map(maskHostName), hosts);
+});
+
+test("random tokens of any alphabet and of 8 to 64 characters leave paths, hosts, methods and names of databases", () => {
+  const [small, digits] = ["abcdefghijklmnopqrstuvwxyz", "0123456789"];
+  const capital = small.toUpperCase();
+  const base62 = small + capital + digits;
+  const alphabets = [small, capital, digits, `${digits}abcdef`, small + digits, small + capital, base62, `${base62}-_`];
+  const tokens = alphabets.flatMap((alphabet) =>
+    [8, 9, 10, 12, 16, 20, 32, 64].flatMap((length) =>
+      Array.from({ length: 16 }, (_, index) => {
+        const bytes = createHash("sha512").update(`${alphabet} ${length} ${index}`).digest().subarray(0, length);
+        return Array.from(bytes, (byte) => alphabet.charAt(byte % alphabet.length)).join("");
+      }),
+    ),
+  );
+  const shapes = new ShapeCache();
+  const shownOf = (token: string) => [
+    ...[`/s/${token}`, `/files/${token}.json`, `/download/report-${token}/view`].map(maskPath),
+    maskHostName(`${token}.example.com`),
+    grpcShape(shapes, `/shop.${token}/Get`).text,
+    maskName(token),
+  ];
+  assert.deepEqual(
+    tokens.filter((token) => shownOf(token).join().toLowerCase().includes(token.toLowerCase())),
+    [],
+  );
 });
 
 test("the beginning of a token at the end of a cut path is hidden", () => {
@@ -49,5 +94,8 @@ test("names of methods, hosts and databases lose what is generated", () => {
   assert.equal(maskHostName("API.stripe.com"), "api.stripe.com");
   assert.equal(maskHostName("a81f03c9d2.s3.eu-west-1.example.com"), "*.s3.eu-west-1.example.com");
   assert.equal(maskHostName("two words"), undefined);
-  assert.deepEqual(["shop-prod", "tenant_40213_orders", "a b"].map(maskName), ["shop-prod", "tenant_?_orders", "?"]);
+  assert.deepEqual(
+    ["shop-prod", "tenant_40213_orders", "a b"].map((name) => maskName(name)),
+    ["shop-prod", "tenant_?_orders", "?"],
+  );
 });

@@ -1,28 +1,28 @@
 /**
  * A span keeps the path `/orders/4711/invoice`, and its call is counted under `/orders/{id}/invoice`. Neither has the
- * query, or a segment that looks like a token. Pure.
+ * query, or a segment that looks like a token.
  */
 import { namesCredential } from "#model/secret/credential-names.ts";
 import { HIDDEN_CREDENTIAL } from "#model/secret/credentials.ts";
-import { hideTokensInPath } from "#model/secret/path-tokens.ts";
 import type { CallShape } from "../call.ts";
 import { looksGenerated } from "./mask-names.ts";
 import { namedShape, type ShapeCache } from "./shape-cache.ts";
 
 /** The rest of a longer target is not read. */
 export const LONGEST_TARGET_BYTES = 512;
-const SHORTEST_GIBBERISH_LENGTH = 12;
 const MOST_FOLDED_SEGMENTS = 8;
 
 /** The conventions of OpenTelemetry know these. Any other method is `_OTHER`. */
 const METHODS: ReadonlySet<string> = new Set("GET POST PUT DELETE HEAD PATCH OPTIONS CONNECT TRACE QUERY".split(" "));
-/** Numbers of orders stay, because people recognize a request by them. Those of cards have more digits. */
-const NUMBER = /^\d{1,12}$/;
-/** Most paths have only short words and numbers, and need no closer look. */
-const PLAIN_PATH = /^(?:\/(?:(?![^/]{20})[a-z]{0,11}(?:[-_.][a-z]{1,11})*|v\d|\d{1,12}))+$/;
+/** People recognize a request by the number of an order, or by a date. A longer number can be a token. */
+const NUMBER_OR_DATE = /^(?:\d{1,7}|(?:19|20)\d\d-[01]\d-[0-3]\d)$/;
 /** `v2`, `oauth2` and `i18n` are words too. */
 const WORDS = /^(?:v\d+[a-z]*\d?|\D*|[a-z]{1,12}\d[a-z]{0,12}|2fa|[a-z]\d\d[a-z])$/i;
 const STATIC_FILE = /\.(?:avif|css|eot|gif|ico|jpe?g|m?js|map|mp[34]|otf|pdf|png|svg|ttf|web[mp]|woff2?|zip)$/i;
+
+/** Programs have few names in their paths, and judging one takes microseconds. So those that have passed are remembered. */
+const passedWords = new Set<string>();
+const MOST_PASSED_WORDS = 2_048;
 
 /**
  * Returns undefined if the target has no path.
@@ -32,9 +32,8 @@ export function maskPath(target: string): string | undefined {
   const end = target.search(/[?#]/);
   const isCut = end === -1 && target.length >= LONGEST_TARGET_BYTES;
   const whole = end === -1 ? target : target.slice(0, end);
-  if (!isCut && PLAIN_PATH.test(whole)) return end === -1 ? whole : detached(whole);
   // A request to a proxy has a whole URL, perhaps with a password.
-  const path = whole.replace(/^https?:\/\/[^/]*\/?/i, "/");
+  const path = whole.startsWith("/") ? whole : whole.replace(/^https?:\/\/[^/]*\/?/i, "/");
   if (!path.startsWith("/")) return undefined;
   const segments = path.split("/").map(maskSegment);
   if (isCut) segments[segments.length - 1] = HIDDEN_CREDENTIAL;
@@ -43,39 +42,22 @@ export function maskPath(target: string): string | undefined {
 
 /** The names of built assets have a hash, and their extension still says what they are. */
 function maskSegment(segment: string, index: number, segments: readonly string[]): string {
-  if (segment === "" || NUMBER.test(segment)) return segment;
+  return isToken(segment, segments[index - 1] ?? "")
+    ? HIDDEN_CREDENTIAL + (STATIC_FILE.exec(segment)?.[0] ?? "")
+    : segment;
+}
+
+function isToken(segment: string, previous: string): boolean {
+  if (passedWords.has(segment)) return false;
+  const isWords = WORDS.test(segment);
   // `/token/refresh` has a word where `/token/abc123` has a credential.
-  const isNamed = !WORDS.test(segment) && (namesCredential(segments[index - 1] ?? "") || namesCredential(segment));
-  return isNamed || looksLikeToken(segment) ? HIDDEN_CREDENTIAL + (STATIC_FILE.exec(segment)?.[0] ?? "") : segment;
-}
-
-function looksLikeToken(segment: string): boolean {
+  if (!isWords && (namesCredential(previous) || namesCredential(segment))) return true;
+  if (NUMBER_OR_DATE.test(segment)) return false;
   // This also hides addresses of mail, parameters such as `;jsessionid=`, and escaped text.
-  if (!/^[\w.~:,-]+$/.test(segment)) return true;
-  if (segment.split(/[^a-z\d]/i).some((part) => !/^\d{1,6}$/.test(part) && (looksGenerated(part) || isGibberish(part))))
-    return true;
-  // A token in Base64 has hyphens and underscores at any place.
-  const joined = segment.replaceAll(/[_-]/g, "");
-  if (/[a-z][A-Z]|\d[A-Za-z]/.test(joined) && /[A-Z]/.test(joined) && /^\w+$/.test(joined) && looksGenerated(joined))
-    return true;
-  return hideTokensInPath(segment) !== segment;
-}
-
-/** Paths have fewer abbreviations than the names in SQL, so the rule for them can be stricter. */
-function isGibberish(part: string): boolean {
-  if (part.length < SHORTEST_GIBBERISH_LENGTH) return false;
-  const vowels = part.match(/[aeiouy]/gi)?.length ?? 0;
-  const words = part.replaceAll(/(?<=[a-z]{2})(?=[A-Z][a-z])/g, " ");
-  return (
-    5 * vowels < part.length ||
-    /[^aeiouy ]{6}|[jqxz].*[jqxz]|\d\d[a-z]|\d\D+\d|^\d/i.test(words) ||
-    /[a-z][A-Z]{2,}[a-z].*[A-Z]{2}/.test(part)
-  );
-}
-
-/** A part of a string keeps the whole string alive in V8, here with its query. */
-function detached(text: string): string {
-  return ` ${text}`.slice(1);
+  if (!/^[\w.~:,-]*$/.test(segment) || looksGenerated(segment, "strict")) return true;
+  if (passedWords.size >= MOST_PASSED_WORDS) passedWords.clear();
+  if (isWords) passedWords.add(segment);
+  return false;
 }
 
 /** @param path is a result of `maskPath` */
@@ -113,10 +95,7 @@ export function grpcShape(shapes: ShapeCache, target: string): CallShape {
   const key = `grpc ${target}`;
   const known = shapes.find(key);
   if (known !== undefined) return known;
-  const isMethod = /^\/[\w.]{1,200}\/\w{1,100}$/.test(target) && !target.split(/[^a-z\d]/i).some(isGeneratedInMethod);
-  return shapes.add(key, namedShape("grpc", isMethod ? target.slice(1) : "_OTHER"));
-}
-
-function isGeneratedInMethod(part: string): boolean {
-  return !/^v\d+(?:p\d)?(?:alpha|beta)\d*$/.test(part) && looksGenerated(part);
+  if (!/^\/[\w.]{1,200}\/\w{1,100}$/.test(target)) return shapes.add(key, namedShape("grpc", "_OTHER"));
+  const name = target.slice(1).replaceAll(/\w+/g, (part) => (looksGenerated(part, "strict") ? "*" : part));
+  return shapes.add(key, namedShape("grpc", name.endsWith("*") ? "_OTHER" : name));
 }
