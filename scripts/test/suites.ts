@@ -135,9 +135,10 @@ export const SUITES: readonly Suite[] = [
   { ...LONG, files: filesIn("test/e2e", "vm-ssh"), needs: ["ssh-guest"] },
   {
     ...LONG,
-    files: filesIn("test/e2e", "debian-images", "official-images"),
+    files: filesIn("test/e2e", "debian-images"),
     needs: ["mmdebstrap", "nginx-image", "postgres-image"],
   },
+  { ...LONG, files: filesIn("test/e2e", "official-images"), needs: ["mmdebstrap"] },
   { ...LONG, files: ["test/e2e/**"] },
   { ...CI, files: ["test/fixtures/**"], needs: ["etcd-versions"] },
 

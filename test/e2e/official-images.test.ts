@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { hasRoot } from "#test/support/capability.ts";
 import { ContainerVm } from "#test/support/container-vm.ts";
-import { buildNginxImage, buildPostgresImage } from "#test/support/example-images.ts";
+import { buildToolsImage } from "#test/support/example-images.ts";
 import { createNetworkLab } from "#test/support/network-lab.ts";
 import { TestNode } from "#test/support/test-node.ts";
 
@@ -22,9 +22,7 @@ const AS_ROOT = {
     'mountpoint -q . && [ -z "$(ls -A)" ] && [ "$PWD" = /srv/data ]',
   "databases, WordPress: root can give the volume to the server's user": "chown server: . && chmod 700 .",
   "PostgreSQL, MySQL, WordPress: /run has the image's folders, whose modes can change":
-    '[ "$(stat -c %U /var/run/postgresql)" = postgres ] && chmod 3775 /var/run/postgresql && [ -d /var/lock/ ]',
-  "PostgreSQL 18: the former folder of its data is not a mount":
-    "! grep -q ' /var/lib/postgresql/data ' /proc/self/mountinfo",
+    '[ "$(stat -c %U /var/run/server)" = server ] && chmod 3775 /var/run/server && [ -d /var/lock/ ]',
   "MongoDB: root can give the log to the server's user": "chown --dereference server /proc/$$/fd/1 /proc/$$/fd/2",
   "MariaDB, nginx: the control group is where /proc says":
     '[ "$(</proc/self/cgroup)" = 0::/ ] && grep -q " / /sys/fs/cgroup .* - cgroup2 " /proc/self/mountinfo',
@@ -68,7 +66,6 @@ const linesOf = (checks: Readonly<Record<string, string>>): string =>
 const ENTRYPOINT = `#!/bin/bash
 if [ "$(id -u)" = 0 ]; then
 install -m 666 /dev/null /dev/shm/passed
-echo server:x:${SERVER_ID}:${SERVER_ID}::/:/bin/sh >>/etc/passwd; echo server:x:${SERVER_ID}: >>/etc/group
 ${linesOf(AS_ROOT)}
 chown server /srv/public/pages
 exec setpriv --reuid server --regid server --init-groups "$0"
@@ -95,11 +92,10 @@ size = "64MiB"
 
 [[vm]]
 name = "db"
-image = "postgres"
+image = "tools"
 memory = "256MiB"
 network = "shop"
 aliases = "shop-web-1"
-user = "root"
 working_dir = "/srv/data"
 entrypoint = ["/entrypoint.sh"]
 environment = ["GREETING=hello"]
@@ -109,7 +105,7 @@ files = ["entrypoint.sh:/entrypoint.sh:ro", "first:/docker-entrypoint-initdb.d:r
 ready_command = "[ -e /srv/public/pages/index.html ]"
 
 [vm.programs.web]
-image = "nginx"
+command = ["/usr/sbin/nginx", "-g", "daemon off;"]
 volumes = ["public:/srv/html:ro,subpath=pages"]
 files = ["nginx.conf:/etc/nginx/nginx.conf:ro"]
 ready_command = "grep -q :0050 /proc/net/tcp"`;
@@ -119,8 +115,7 @@ test("a guest has what the entrypoints of the official images assume", async (co
   await using lab = await createNetworkLab();
   const machine = await lab.addMachine(1);
   await using node = await TestNode.start({ prefix: ["nsenter", `--net=${machine.path}`] });
-  await node.json(["image", "import", "postgres", `oci:${await buildPostgresImage()}:postgres`]);
-  await node.json(["image", "import", "nginx", `oci:${await buildNginxImage()}:nginx`]);
+  await node.json(["image", "import", "tools", `oci:${await buildToolsImage()}:tools`]);
   await node.json(["secret", "create", "password", "--generate"]);
   const at = (name: string): string => join(node.directory, name);
   await mkdir(at("first"), { mode: 0o755 });

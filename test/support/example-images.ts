@@ -53,6 +53,23 @@ export async function buildRedisImage(): Promise<string> {
   return join(await buildInCache("redis", REDIS_SCRIPT, [dirname(findTool("umoci", imageTools.tools))]), "image");
 }
 
+/** It has the tools that entrypoints use, and the user and the folders of a server. */
+const TOOLS_SCRIPT = `PATH=$1:$PATH
+mmdebstrap --quiet --variant=extract --include=nginx,bash,dash,coreutils,grep,util-linux,bsdutils,hostname,libc-bin bookworm root
+printf 'nobody:x:65534:65534::/:/bin/sh\\nserver:x:999:999::/:/bin/sh\\n' >root/etc/passwd
+printf 'nogroup:x:65534:\\nserver:x:999:\\n' >root/etc/group
+rm -rf root/usr/share/locale root/usr/share/man root/usr/share/doc root/var/run root/var/lock
+install -d -o 999 -g 999 root/run/server && mkdir -p root/run/lock && ln -s /run /run/lock root/var
+umoci init --layout image
+umoci new --image image:tools
+umoci insert --image image:tools root /
+rm -r root`;
+
+/** Resolves with the folder of the OCI layout, in which Debian's bash and nginx have the tag `tools`. */
+export async function buildToolsImage(): Promise<string> {
+  return join(await buildInCache("tools", TOOLS_SCRIPT, [dirname(findTool("umoci", imageTools.tools))]), "image");
+}
+
 async function buildExample(name: string, programs: readonly string[]): Promise<string> {
   const directory = join(EXAMPLES_DIR, name);
   const content = createHash("sha256");
