@@ -52,8 +52,9 @@ test("the data in an image's volumes follows its VM to a new image, and back whe
 test("a further program keeps its volumes, has its own files, and is ready by its own health check", async (context) => {
   if (!hasRoot(context)) return;
   await using node = await TestNode.start();
-  const Cmd = ["sh", "-c", "sleep 4; cat /etc/row >>/data/rows; touch /dev/shm/warm; sleep 1000"];
-  const Healthcheck = { Test: ["CMD-SHELL", "ls /dev/shm/warm"] };
+  const script = "until [ -e /dev/shm/checked ]; do sleep 1; done; cat /etc/row >>/data/rows; touch /dev/shm/warm";
+  const Cmd = ["sh", "-c", `${script}; sleep 1000`];
+  const Healthcheck = { Test: ["CMD-SHELL", "ls /dev/shm/warm || ! touch /dev/shm/checked"], Interval: 1e9 };
   for (const name of ["one", "two"])
     await importShellImage(node, name, { Cmd, Healthcheck, Volumes: { "/data": {} } }, [
       { name: "version", content: name },
@@ -66,7 +67,7 @@ test("a further program keeps its volumes, has its own files, and is ready by it
   const created = await node.cli(["vm", "create", "app", ...options, "--", "sh", "-c", "sleep 1000"]);
   assert.equal(created.exitCode, 0, created.stderr + (await vm.output()));
   assert.equal(await vm.shell("cat /data/rows", "--program", "db"), "row\n");
-  assert.match(await vm.output(), /health check fails: program db: ls: .*warm/);
+  assert.match(await vm.output(), /db.*health check fails: ls: .*warm/);
   await node.json(["vm", "update", "app", "--image", "two"]);
   await node.json(["vm", "restart", "app", "--wait"]);
   assert.equal(await vm.shell("cat /version; test ! -e /etc/row"), "two");

@@ -19,6 +19,8 @@ interface FailingCheckOptions {
 const QUESTIONS = { initialMs: 3000, maximumMs: 30_000 };
 const QUESTION = { kind: "request", words: ["hook", "describe-check"] } as const;
 const MAXIMUM_ANSWER_BYTES = 16 * 1024;
+/** The guest answers name queries at 127.0.0.11:53, which the kernel writes like this. */
+const OWN_NAME_SERVER = ": 0B00007F:0035 ";
 /** The agent itself listens there, at localhost. */
 const OTLP_PORTS: ReadonlySet<number> = new Set([4317, 4318]);
 
@@ -80,6 +82,7 @@ function listenersIn(answer: string): readonly Listener[] {
   const listeners = answer
     .split("\n")
     .slice(1)
+    .filter((line) => !line.includes(OWN_NAME_SERVER))
     .flatMap((line) => parseListener(line) ?? []);
   return listeners.filter(({ port, isLocal }) => !isLocal || !OTLP_PORTS.has(port));
 }
