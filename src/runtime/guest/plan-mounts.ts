@@ -1,6 +1,5 @@
 /** Makes the steps for what a user mounts into a program: volumes, tmpfs and files. Pure. */
 import { hash } from "node:crypto";
-import { formatSize } from "#base/quantity.ts";
 import { MAIN_PROGRAM } from "#model/program-names.ts";
 import { parseTmpfs } from "#model/vm/container-options.ts";
 import { ROOT_OWNER } from "#model/vm/file-listing.ts";
@@ -97,7 +96,7 @@ export function planAttach(spec: VmSpec, disk: VmDisk, slot: number): readonly R
     ...outerFirst(own.map((mount) => inOrder(planVolume(program, mount, "running")))),
   ]);
   const { name, sizeBytes } = disk;
-  const failure = `the file system of ${name} cannot grow to ${formatSize(sizeBytes)}`;
+  const failure = `the file system of ${name} cannot grow to ${sizeBytes / 2 ** 20} MiB`;
   return [
     ...findDisks([{ serial: name, slot }]),
     ...mountDisk(disk),

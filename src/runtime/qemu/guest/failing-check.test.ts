@@ -12,7 +12,7 @@ function describe(lines: readonly string[], readyPort?: number, hasHealthCheck =
 
 test("a ready port that fails names the ports that are open, or says that only the guest itself reaches it", () => {
   assert.equal(
-    describe(["", socket("00000000", 3000), socket("0100007F", 4318)], 80),
+    describe(["", socket("00000000", 3000), socket("0100007F", 4318), socket("0B00007F", 53)], 80),
     "the ready port 80 accepts no connections; the guest listens at port 3000",
   );
   for (const address of LOOPBACKS) assert.match(describe(["", socket(address, 80)], 80) ?? "", /only at localhost/);
