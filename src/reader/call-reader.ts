@@ -102,9 +102,9 @@ export function createCallReader(options: CallReaderOptions): CallReader {
     options.onCalls?.({ vmId, project, timeMs, observed });
   }
 
-  async function record(vm: ReadVm, { vmId, parent, omitted, ...report }: ReportOf<"tree">): Promise<void> {
+  async function record(vm: ReadVm, { vmId, parent, isSampled, omitted, ...report }: ReportOf<"tree">): Promise<void> {
     const [root, children] = [spanOf(vm, report.root), report.children.map((call) => spanOf(vm, call))];
-    const contexts = await inlets.inletOf(vmId)?.record({ parent, root, children, omitted });
+    const contexts = await inlets.inletOf(vmId)?.record({ parent, isSampled, root, children, omitted });
     if (contexts === undefined) return countLoss(vm.project, "spans", 1);
     for (const [index, call] of [root, ...children].entries()) {
       const context = contexts[index];

@@ -93,6 +93,7 @@ export const reportSchema = z.discriminatedUnion("kind", [
     kind: z.literal("tree"),
     vmId: text,
     parent: z.optional(contextSchema),
+    isSampled: z.optional(z.boolean()),
     root: callSchema,
     children: z.array(callSchema),
     omitted: count,

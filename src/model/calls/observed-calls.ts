@@ -59,6 +59,8 @@ export interface CallSpan extends CallFacts, CallEnds {
 export interface CallTree {
   /** The span of the caller. Undefined: the tree begins a trace. */
   readonly parent?: TraceContext | undefined;
+  /** The request has come with a sampled `traceparent`. Otherwise, the VM does not know its parent. */
+  readonly isSampled?: boolean | undefined;
   readonly root: CallSpan;
   readonly children: readonly CallSpan[];
   /** So many further calls of the request have no span. */

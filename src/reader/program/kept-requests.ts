@@ -217,6 +217,7 @@ export class KeptRequests {
     const context = parent ?? (root.trace?.sampled === true ? root.trace : undefined);
     this.#options.onTree({
       parent: context && { traceId: context.traceId, spanId: context.spanId, sampled: true },
+      isSampled: root.trace?.sampled,
       root: readCallOf(root, this.#nowMs),
       children: [
         ...own.map((call) => readCallOf(call, this.#nowMs, kindOf(call))),

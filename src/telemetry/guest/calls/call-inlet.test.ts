@@ -13,7 +13,7 @@ import { createManualClock } from "#test/support/manual-clock.ts";
 import { strictTasks } from "#test/support/strict-tasks.ts";
 import type { GuestSource } from "../../guest-port.ts";
 import { createRandomIds } from "../../tracing/random-ids.ts";
-import { SDK_WAIT_MS } from "./call-inlet.ts";
+import { SDK_TRIAL_MS, SDK_WAIT_MS } from "./call-inlet.ts";
 import { createCallInlets } from "./call-inlets.ts";
 import { MAXIMUM_CALL_SERIES_OF_VM } from "./call-series.ts";
 
@@ -137,7 +137,18 @@ describe("a request that an SDK reports too", () => {
   test("is not waited for in a guest that has turned out to have no SDK", async () => {
     const { inlet, record, clock } = open();
     await record(TREE);
+    await clock.advance(SDK_TRIAL_MS);
     assert.equal((await inlet.record({ ...TREE, root: { ...TREE.root, endTimeMs: clock.now() } }))?.length, 3);
+  });
+
+  test("appears once if it is the first sampled one, after the SDK has been silent about a failed one", async () => {
+    const { record, clock } = open();
+    await record({ ...TREE, parent: { traceId: "d".repeat(32), spanId: "d".repeat(16), sampled: true } });
+    await clock.advance(10 * SDK_TRIAL_MS);
+    const root = { ...TREE.root, startTimeMs: clock.now() - 20, endTimeMs: clock.now() };
+    const tree = { parent: { ...ids, sampled: true }, isSampled: true, root, children: [], omitted: 0 };
+    const ofSdk = aGuestSpan({ traceId: ids.traceId, startTimeMs: root.startTimeMs, durationMs: 20 });
+    assert.deepEqual((await record(tree, [ofSdk])).spans, []);
   });
 
   test("is not counted in a metric that the guest sends itself", async () => {

@@ -54,6 +54,8 @@ type SpanParts = Omit<RecordedSpan, "resource" | "scope" | "links" | "events">;
 const EXPORT_INTERVAL_MS = 15_000;
 /** SDKs export their spans every 5 s by default. */
 export const SDK_WAIT_MS = 7_000;
+/** A guest that sends nothing for this long after the first tree has no SDK, and later trees do not wait. */
+export const SDK_TRIAL_MS = 20_000;
 const MAXIMUM_WAITING_SPANS = 4_096;
 
 export function openCallInlet(
@@ -66,8 +68,8 @@ export function openCallInlet(
   const metrics = exportMetrics(environment, source, pipeline, (name) => reported.hasMetric(name, clock.now()));
   const hide = (text: string): string =>
     source.secretMask?.isEmpty === false ? source.secretMask.applyToText(text) : text;
-  /** An SDK may report only the requests that arrive with a context, so each sort of tree waits for it once. */
-  const awaited = new Set<"with parent" | "without parent">();
+  /** An SDK may report only sampled requests, so these have their own trial. The values are its monotonic start. */
+  const trials = new Map<boolean, number>();
   let waitingSpans = 0;
 
   function send(spans: readonly SpanParts[]): boolean {
@@ -89,14 +91,14 @@ export function openCallInlet(
     return Object.fromEntries(entries.map(([key, value]) => [key, typeof value === "string" ? hide(value) : value]));
   }
 
-  async function waitForSdk({ parent, root, children }: CallTree): Promise<boolean> {
-    const sort = parent === undefined ? "without parent" : "with parent";
-    if (source.isOff === true || (awaited.has(sort) && !reported.hasSdk())) return true;
-    if (waitingSpans > MAXIMUM_WAITING_SPANS) return false;
+  /** Returns false if the tree must be dropped, because too many wait. */
+  async function waitForSdk({ isSampled = false, root, children }: CallTree): Promise<boolean> {
+    const isOnTrial = clock.monotonicMs() - trials.getOrInsert(isSampled, clock.monotonicMs()) < SDK_TRIAL_MS;
+    if (source.isOff === true || !(isOnTrial || reported.hasSdk())) return true;
+    if (waitingSpans > MAXIMUM_WAITING_SPANS) return !reported.hasSdk();
     waitingSpans += 1 + children.length;
     await pause(clock, Math.min(SDK_WAIT_MS, Math.max(0, root.endTimeMs + SDK_WAIT_MS - clock.now())));
     waitingSpans -= 1 + children.length;
-    awaited.add(sort);
     return true;
   }
 

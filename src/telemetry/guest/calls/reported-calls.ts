@@ -79,6 +79,7 @@ export function createReportedCalls() {
       forget(nowMs);
     },
     noteMetrics(request: Buffer, nowMs: number): void {
+      hasSdk = true;
       for (const metric of itemsOf(request)) {
         const name = fieldOf(metric, 1)?.text("latin1") ?? "";
         if (DURATION_METRIC.test(name)) metricsMs.set(name, nowMs);
