@@ -2,7 +2,7 @@
 import { mkdir, rename, rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { BlixardError } from "#base/errors.ts";
-import { compareVersions } from "#model/image/runtime-version.ts";
+import { compareVersions } from "#model/runtime-version.ts";
 import { runCommand } from "#process/run.ts";
 import { throwStorageError } from "#process/storage-error.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";

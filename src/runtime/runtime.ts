@@ -35,7 +35,7 @@ import type { LogFiles } from "./log-files.ts";
 import type { ConnectChannel, CopyRoute } from "./other-hosts.ts";
 import type { Volumes } from "#disks/protocol/volumes.ts";
 import type { DiskLimits } from "#disks/rules/copy-limits.ts";
-import type { GuestRuntime } from "#model/image/runtime-version.ts";
+import type { GuestRuntime } from "#model/runtime-version.ts";
 import type { MachinePrograms, ProgramRequest } from "./machine-programs.ts";
 
 export interface RuntimeCapabilities {

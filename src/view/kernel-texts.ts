@@ -1,6 +1,6 @@
 /** Formats the kernels and the runtimes of containers for the terminal and the browser. */
 import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
-import type { GuestRuntime } from "#model/image/runtime-version.ts";
+import type { GuestRuntime } from "#model/runtime-version.ts";
 
 export function runtimeText(runtime: GuestRuntime | undefined): string {
   return runtime === undefined ? "" : `${runtime.release} (build ${runtime.build})`;

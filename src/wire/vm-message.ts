@@ -28,7 +28,7 @@ import { vmSpecToReply } from "./vm-spec-codec.ts";
 import { vmStatusToMessage } from "./vm-status-codec.ts";
 import { mapModel } from "./mapping.ts";
 import { diskSetMapping } from "./disk-set-codec.ts";
-import type { OlderKernel } from "#model/image/runtime-version.ts";
+import type { OlderKernel } from "#model/runtime-version.ts";
 import { changeWithStart, hasSeveralPrograms, whyBoot } from "#model/vm/program-changes.ts";
 import { type ProgramChange, stoppedProgramsOf, whyProgramsAreNotReady } from "#model/vm/program-restart.ts";
 

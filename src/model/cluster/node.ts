@@ -5,7 +5,7 @@ import type { DriveFault } from "./drive-fault.ts";
 import type { NodeVerdict } from "./node-verdict.ts";
 import type { Processor } from "./processor.ts";
 import type { OwnPorts } from "./own-ports.ts";
-import type { GuestRuntime } from "../image/runtime-version.ts";
+import type { GuestRuntime } from "../runtime-version.ts";
 
 export interface NodeResources {
   readonly vcpus: number;

@@ -13,7 +13,7 @@ import {
 } from "./guest-runtime.ts";
 import { CONTAINER_WORKLOAD, supportsPrograms } from "./image.ts";
 import { parseImageSource } from "./image-source.ts";
-import { findOlderPart } from "./runtime-version.ts";
+import { findOlderPart } from "../runtime-version.ts";
 
 const OPTIONS = "console=ttyS0 quiet reboot=t panic=-1 cryptomgr.notests no_timer_check noreplace-smp";
 const OF_0_1_0 = `${OPTIONS} initcall_blacklist=a,b blixard.minimum_memory=80M`;

@@ -9,7 +9,7 @@ import type { LayerContent } from "./layer-files.ts";
 import type { VmAssignment, VmIntent, VmSpec } from "../vm/vm.ts";
 import { heldSettings } from "../vm/vm-intent.ts";
 import type { VmProgram } from "../vm/vm-programs.ts";
-import type { GuestRuntime } from "./runtime-version.ts";
+import type { GuestRuntime } from "../runtime-version.ts";
 
 /**
  * `layers`: the backing files of a container image's disk, the farthest first. `memory` and `devices`: of a saved guest.

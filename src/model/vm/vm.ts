@@ -13,7 +13,7 @@ import type { VmSpecValues } from "./vm-fields.ts";
 import type { PublishedPort } from "./vm-network.ts";
 import type { CopyLimits, VmDiskCopy, VmMigration, VmPlacement } from "./vm-placement.ts";
 import type { SecretVersions } from "../secret/vm-secrets.ts";
-import type { GuestRuntime } from "../image/runtime-version.ts";
+import type { GuestRuntime } from "../runtime-version.ts";
 import type { ProgramChange, ProgramControl, ProgramRestart } from "./program-restart.ts";
 
 export const vmStates = [

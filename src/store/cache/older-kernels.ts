@@ -3,7 +3,7 @@ import { RUN_LABEL } from "#model/compose-labels.ts";
 import { usesNodeKernel } from "#model/image/guest-runtime.ts";
 import { imageOfVm } from "#model/image/image.ts";
 import { findImageVersion } from "#model/image/image-versions.ts";
-import { findOlderPart, type OlderKernel } from "#model/image/runtime-version.ts";
+import { findOlderPart, type OlderKernel } from "#model/runtime-version.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "./store-view.ts";
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { ProblemService } from "#gen/api/blixard/v1/problem_pb.ts";
-import type { GuestRuntime } from "#model/image/runtime-version.ts";
+import type { GuestRuntime } from "#model/runtime-version.ts";
 import { importRequests } from "../workload/object-operations.ts";
 import type { Hypervisor } from "./hardware.ts";
 import { createNotifier } from "./notifier-steps.ts";

@@ -18,7 +18,7 @@ import { parseJson } from "#base/json.ts";
 import { createQueue } from "#base/slots.ts";
 import { unlessMissing } from "#base/system-error.ts";
 import { bootMemoryBytesOf } from "#model/image/guest-runtime.ts";
-import { compareVersions, type GuestRuntime } from "#model/image/runtime-version.ts";
+import { compareVersions, type GuestRuntime } from "#model/runtime-version.ts";
 import { createSharedFile } from "#process/durable-file.ts";
 import { throwStorageError } from "#process/storage-error.ts";
 import { isUnchanged, markUnchanged } from "#process/unchanged-file.ts";

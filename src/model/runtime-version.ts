@@ -1,4 +1,4 @@
-/** Names and compares the kernels and the runtimes that nodes supply. `guest-runtime.ts` has the other rules. Pure. */
+/** Names and compares the kernels and the runtimes that nodes supply. `image/guest-runtime.ts` has the other rules. Pure. */
 
 export interface GuestRuntime {
   /** For example "6.1.0-41-cloud-amd64 (Debian 6.1.158-1)". */
