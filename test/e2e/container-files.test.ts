@@ -90,7 +90,7 @@ test("the health check of an image decides when its VM is ready, says why it fai
   );
   const vm = new ContainerVm(node, "app");
   await vm.shell("touch /tmp/hang");
-  await vm.awaitOutput(/health check fails: it was killed, at the latest after its timeout of 5 s/);
+  await vm.awaitOutput(/health check fails: it was killed after its timeout of 5 s/);
   await vm.shell("touch /tmp/well; rm /tmp/hang");
   await waitFor("it is ready", async () => /running/i.test((await vm.status()).state));
   assert.equal((await vm.status()).lastExit, undefined);
