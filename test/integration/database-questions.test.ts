@@ -1,5 +1,6 @@
 /** Asks Debian's real servers with their real clients, as a node does in a guest. */
 import assert from "node:assert/strict";
+import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { maskSql } from "#calls/shapes/mask-sql.ts";
@@ -155,13 +156,19 @@ describe("PostgreSQL", () => {
     for (let count = 0; count < 4; count++) sessions.use(await server().open(WEB));
     using late = openNode();
     await late.notify();
-    assert.deepEqual([await late.countResults(), late.databases.listFilling().length], [{ full: 1 }, 1]);
+    assert.deepEqual([await late.countResults(), late.databases.listFilling().length], [{ absent: 1, full: 1 }, 1]);
+  });
+
+  test("is asked with the variables of Bitnami's image", async () => {
+    using node = openNode({ POSTGRESQL_USERNAME: "shop", POSTGRESQL_PASSWORD: PASSWORD });
+    await node.notify();
+    assert.deepEqual(await node.countResults(), { absent: 1, answered: 1 });
   });
 
   test("is not asked again when it has refused each login once", async () => {
     using node = openNode({ ...credentials, POSTGRES_PASSWORD: "outdated" });
     for (let count = 0; count < 5; count++) await node.notify({ waitedMs: 1000 });
-    assert.deepEqual(await node.countResults(), { refused: 2, absent: 1 });
+    assert.deepEqual(await node.countResults(), { refused: 2, absent: 2 });
     await waitFor(
       "its log",
       () =>
@@ -248,6 +255,22 @@ describe("Redis", () => {
     using node = openNode();
     await node.notify();
     assert.partialDeepStrictEqual(node.databases.listFilling(), [{ used: 9, limit: 10, client: "group/worker" }]);
+  });
+
+  test("is asked with the password that its command takes from a variable or a file", async () => {
+    const [file, settings] = [join(server().folder, "password"), join(server().folder, "own.conf")];
+    await writeFile(settings, `# requirepass foobared\nrequirepass "${PASSWORD}"`);
+    for (const [words, variables] of [
+      ['--requirepass "$CACHE_PASS"', { CACHE_PASS: PASSWORD, REDIS_PASSWORD: "another" }],
+      ["--requirepass ${CACHE_PASS:?} --save 60 1", { CACHE_PASS: PASSWORD }],
+      [`--requirepass "$(cat ${file})"`, {}],
+      ['--requirepass "$(cat $CACHE_PASS_FILE)"', { CACHE_PASS_FILE: file }],
+      [settings, {}],
+    ] as const) {
+      using node = openNode(variables, ["sh", "-c", `exec redis-server ${words}`]);
+      await node.notify();
+      assert.deepEqual(await node.countResults(), { answered: 1 }, words);
+    }
   });
 
   test("is left alone without its password", async () => {

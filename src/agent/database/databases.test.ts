@@ -104,7 +104,7 @@ test("a client that floods the node is killed at the limit", async () => {
 test("a server that refuses in another language is given up too, until the VM's settings change", async () => {
   using node = openNode();
   Object.assign(node.reply, { output: "", errors: "FATAL: Passwort-Authentifizierung fehlgeschlagen" });
-  assert.equal(await node.countQuestions(600), 12);
+  assert.equal(await node.countQuestions(600), 16);
   assert.equal(await node.countQuestions(60), 0);
   const vm = node.state.vm ?? assert.fail();
   node.state.vm = { ...vm, assignment: vm.assignment && { ...vm.assignment, generation: 2 } };
@@ -118,7 +118,7 @@ test("a server that restarts is asked in the same way afterwards", async () => {
   await node.countQuestions(60, () => 1000);
   node.reply.output = CALM;
   assert.notEqual(await node.countQuestions(70), 0);
-  assert.deepEqual(new Set(node.commands.map(({ argv }) => argv.at(-1))), new Set(["socket"]));
+  assert.deepEqual(new Set(node.commands.map(({ argv }) => argv.at(-1))), new Set(["admin"]));
 });
 
 test("a database that is nearly full is asked rarely, and without traffic until it has room again", async () => {
@@ -148,13 +148,14 @@ test("a guest that pretends to have many databases gets few questions", async ()
 });
 
 test("each program is tried, and the password of Redis is found in its command", () => {
-  const passwordOf = (...command: string[]) =>
-    loginsOf("redis", { entrypoint: [], command: [], programs: [{ name: "cache", entrypoint: [], command }] }).map(
-      ({ program, environment }) => `${program} ${environment?.["REDISCLI_AUTH"]}`,
-    );
-  assert.deepEqual(passwordOf("redis-server", "--requirepass", "a b"), ["main undefined", "cache a b"]);
-  assert.equal(passwordOf("sh", "-c", "exec redis-server --requirepass 'a b' --save 60 1")[1], "cache a b");
-  assert.equal(passwordOf("sh", "-c", 'redis-server --requirepass "$REDIS_PASSWORD"')[1], "cache undefined");
+  const loginsFor = (...command: string[]) =>
+    loginsOf("redis", { entrypoint: [], command: [], programs: [{ name: "cache", entrypoint: [], command }] });
+  assert.partialDeepStrictEqual(loginsFor("redis-server", "--requirepass", "a b"), [
+    { program: "main" },
+    { program: "cache", environment: { BLIXARD_PASSWORD: "a b" } },
+  ]);
+  const [, inShell] = loginsFor("sh", "-c", "exec redis-server --requirepass 'a b' --save 60 1");
+  assert.deepEqual(inShell?.environment, { BLIXARD_PASSWORD: "a b" });
 });
 
 test("whatever a guest prints, an answer has only numbers, names and shapes", () => {

@@ -55,13 +55,25 @@ value() {
   done
 }`;
 
-/** In Debian, `/usr/bin/psql` is a script in Perl, which takes several times as long to start as the client itself. */
+/**
+ * In Debian, `/usr/bin/psql` is a script in Perl, which takes several times as long to start as the client itself.
+ * At its socket, a cluster of Debian's package would refuse everybody but its owner, and log that.
+ * The images of Bitnami and Red Hat call their variables `POSTGRESQL_*`, and their own user is no administrator.
+ */
 const POSTGRESQL = `for folder in /usr/lib/postgresql/*/bin; do [ -x "$folder/postgres" ] && PATH=$folder:$PATH; done
 has postgres && has psql || exit ${EXIT_ABSENT}
-user=$(value POSTGRES_USER PGUSER) database=postgres PGPASSWORD=$(value POSTGRES_PASSWORD PGPASSWORD)
+user=$(value POSTGRES_USER POSTGRESQL_USERNAME POSTGRESQL_USER PGUSER) database=postgres
+PGPASSWORD=$(value POSTGRES_PASSWORD POSTGRESQL_PASSWORD PGPASSWORD)
+if [ "$way" = admin ]; then
+  user=postgres PGPASSWORD=$(value POSTGRESQL_POSTGRES_PASSWORD POSTGRES_POSTGRES_PASSWORD POSTGRESQL_ADMIN_PASSWORD)
+  [ -n "$PGPASSWORD" ] || exit ${EXIT_ABSENT}
+fi
+for cluster in /etc/postgresql/*/*/pg_hba.conf; do
+  [ ! -e "$cluster" ] || [ -n "$user$PGPASSWORD" ] || [ "$way" != socket ] || exit ${EXIT_ABSENT}
+done
 case \${PGHOST-} in /*) ;; *) unset PGHOST ;; esac
 unset PGHOSTADDR PGSERVICE PGOPTIONS
-if [ "$way" = tcp ]; then database=$(value POSTGRES_DB POSTGRES_USER); export PGHOST=127.0.0.1; fi
+if [ "$way" = tcp ]; then database=$(value POSTGRES_DB POSTGRESQL_DATABASE POSTGRES_USER); export PGHOST=127.0.0.1; fi
 if [ "$way" = owner ]; then user=postgres; fi
 export PGPASSWORD PGUSER="\${user:-postgres}" PGDATABASE="\${database:-postgres}" PGPORT="$port"
 export PGAPPNAME=blixard PGCONNECT_TIMEOUT=10 PGCLIENTENCODING=SQL_ASCII
@@ -72,9 +84,10 @@ const MYSQL = `has mariadbd || has mysqld || exit ${EXIT_ABSENT}
 client=$(command -v mariadb || command -v mysql) || exit ${EXIT_ABSENT}
 case $way in
 root*)
-  set -- --user=root
+  user=$(value MARIADB_ROOT_USER MYSQL_ROOT_USER)
+  set -- --user="\${user:-root}"
   MYSQL_PWD=$(value MARIADB_ROOT_PASSWORD MYSQL_ROOT_PASSWORD)
-  [ -z "$(value MARIADB_RANDOM_ROOT_PASSWORD MYSQL_RANDOM_ROOT_PASSWORD)" ] || exit ${EXIT_ABSENT}
+  [ -z "$(value MARIADB_RANDOM_ROOT_PASSWORD MYSQL_RANDOM_ROOT_PASSWORD MARIADB_ROOT_PASSWORD_HASH)" ] || exit ${EXIT_ABSENT}
   [ -n "$MYSQL_PWD" ] || [ "$way" = root ] || exit ${EXIT_ABSENT} ;;
 user*)
   set -- --user="$(value MARIADB_USER MYSQL_USER)"
@@ -88,7 +101,14 @@ exec "$client" "$@" --connect-timeout=10 --batch --skip-column-names --skip-reco
 
 const REDIS = `has redis-server || has valkey-server || exit ${EXIT_ABSENT}
 client=$(command -v redis-cli || command -v valkey-cli) || exit ${EXIT_ABSENT}
-password=$(value REDISCLI_AUTH REDIS_PASSWORD VALKEY_PASSWORD)
+password=$(value BLIXARD_PASSWORD \${BLIXARD_PASSWORD_VARIABLE-})
+for file in \${BLIXARD_SETTINGS_FILE-} /etc/redis/redis.conf /usr/local/etc/redis/redis.conf; do
+  [ -z "$password" ] && [ -r "$file" ] || continue
+  while read -r key rest || [ -n "$key" ]; do
+    if [ "$key" = requirepass ]; then password=\${rest#[\\"\\']} password=\${password%[\\"\\']}; fi
+  done <"$file"
+done
+[ -n "$password" ] || password=$(value REDISCLI_AUTH REDIS_PASSWORD VALKEY_PASSWORD)
 if [ -n "$password" ]; then export REDISCLI_AUTH="$password"; fi
 exec "$client" -h 127.0.0.1 -p "$port" --csv`;
 
@@ -96,25 +116,32 @@ const scripts: Readonly<Record<Dialect, string>> = { postgresql: POSTGRESQL, mys
 
 /** Debian's own packages let the server's user in without a password. */
 const ways: Readonly<Record<Dialect, readonly Omit<Login, "program">[]>> = {
-  postgresql: [{ way: "socket" }, { way: "tcp" }, { way: "owner", user: "postgres" }],
+  postgresql: [{ way: "admin" }, { way: "socket" }, { way: "tcp" }, { way: "owner", user: "postgres" }],
   mysql: [{ way: "root" }, { way: "root-tcp" }, { way: "user-tcp" }, { way: "owner", user: "mysql" }],
   redis: [{ way: "tcp" }],
 };
 
 export function loginsOf(dialect: Dialect, spec: Programs): readonly Login[] {
   return [{ ...spec, name: MAIN_PROGRAM }, ...spec.programs].flatMap(({ name, entrypoint, command }) => {
-    const password = dialect === "redis" ? requiredPassword([...entrypoint, ...command]) : undefined;
-    const environment = password === undefined ? {} : { environment: { REDISCLI_AUTH: password } };
+    const environment = dialect === "redis" ? { environment: findRedisPassword([...entrypoint, ...command]) } : {};
     return ways[dialect].map((way) => ({ ...way, ...environment, program: name }));
   });
 }
 
-/** The official image of Redis has no variable for its password. One that a shell expands comes from the variables. */
-function requiredPassword(words: readonly string[]): string | undefined {
-  if (words.includes("--requirepass")) return words[words.indexOf("--requirepass") + 1];
-  const [, quoted, doubleQuoted, plain] =
-    /--requirepass +(?:'([^']*)'|"([^"$]*)"|([^\s"'$;]+))/.exec(words.join(" ")) ?? [];
-  return quoted ?? doubleQuoted ?? plain;
+/** The official image of Redis has no variable for its password. Returns variables that tell the script where it is. */
+function findRedisPassword(words: readonly string[]): Readonly<Record<string, string>> {
+  const index = words.indexOf("--requirepass");
+  if (index >= 0) return { BLIXARD_PASSWORD: words[index + 1] ?? "" };
+  const text = words.join(" ");
+  const after = /--requirepass +(.*)/s.exec(text)?.[1] ?? "";
+  const [, quoted, doubleQuoted, plain] = /^(?:'([^']*)'|"([^"$]*)"|([^\s"'$;]+))/.exec(after) ?? [];
+  const places = {
+    BLIXARD_PASSWORD: quoted ?? doubleQuoted ?? plain,
+    BLIXARD_PASSWORD_VARIABLE: /^"?\$(?:\{|\(cat +"?\$\{?)?([A-Za-z_]\w*?)(?:_FILE)?\b/.exec(after)?.[1],
+    BLIXARD_PASSWORD_FILE: /^"?\$\((?:cat +|< *)(\/[\w./-]+)\)/.exec(after)?.[1],
+    BLIXARD_SETTINGS_FILE: /(?:^| )(\/[\w./-]+\.conf)\b/.exec(text)?.[1],
+  };
+  return Object.fromEntries(Object.entries(places).flatMap(([name, place]) => (place ? [[name, place]] : [])));
 }
 
 export function commandOf({ dialect, port }: Question, { program, way, user, environment }: Login): GuestCommand {
