@@ -97,7 +97,7 @@ services:
       - --storage.tsdb.path=/prometheus
       - --storage.tsdb.retention.time=35d
       - --enable-feature=exemplar-storage
-      # Only used if nodes push their metrics to the Collector.
+      # The Collector writes the metrics of guests, and those of nodes that push.
       - --web.enable-remote-write-receiver
     ports:
       # Port 9090 of this machine is the node's metrics port.

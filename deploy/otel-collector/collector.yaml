@@ -9,7 +9,8 @@
 #   pushed   over OTLP: nodes with an `otlp_endpoint` do this by default                    → pipeline `metrics`
 #   scraped  by the receiver `prometheus`: nodes with `[observability.metrics] otlp_enabled = false`
 #            that are listed in /etc/otelcol/scraped-nodes                                  → pipeline `metrics/scraped`
-# They must also REACH Prometheus by one path only: remote write, or a scrape of :8889, or a scrape of the nodes.
+# The metrics of guests and of their calls are always pushed. A scraped node needs `otlp_guests_enabled = true` for them.
+# Metrics must also REACH Prometheus by one path only: remote write, or a scrape of :8889, or a scrape of the nodes.
 
 extensions:
   health_check: # GET :13133 returns 200 while all pipelines run

@@ -32,7 +32,7 @@ import {
 /** A guest's `job` has the name of its group or VM. */
 const ENDPOINT = ["job", "http.request.method", "http.route"] as const;
 const DATABASE = ["blixard.project.name", "blixard.vm.name"] as const;
-const WITHOUT_CALLS = ["guests have had such calls, and their metrics arrive over OTLP", "no calls"] as const;
+const WITHOUT_CALLS = ["guests have had such calls, and nodes push them (`otlp_guests_enabled`)", "no calls"] as const;
 const WITHOUT_DATABASES = ["PostgreSQL, MySQL, MariaDB or Redis in a guest has had traffic", "no database"] as const;
 
 export function callsDashboard(): DashboardSpec {

@@ -34,11 +34,15 @@ export interface Destinations {
   readonly traces: readonly Destination[];
   readonly metrics: readonly Destination[];
   readonly logs: readonly Destination[];
+  /** No scraper can fetch the metrics of guests, so they may be pushed although the node's own are not. */
+  readonly guestMetrics: readonly Destination[];
 }
+
+type Signal = "traces" | "metrics" | "logs";
 
 /** A destination of OTEL_CONFIG_FILE. */
 export interface PlacedDestination {
-  readonly signal: keyof Destinations;
+  readonly signal: Signal;
   readonly destination: Destination;
   readonly place: Place;
 }
@@ -52,20 +56,18 @@ export function destinationsOf(
 ): Destinations {
   const { enabled, tracing, metrics, logging } = observability;
   const { temporality, histogramAggregation } = metrics;
-  const ofSections = {
-    traces: tracing.enabled ? destinationOf(tracing) : [],
-    metrics: metrics.otlpEnabled
-      ? destinationOf(metrics).map((each) => ({ ...each, temporality, histogramAggregation }))
-      : [],
-    logs: logging.otlpEnabled ? destinationOf(logging) : [],
-  };
-  const of = (wanted: keyof Destinations): readonly Destination[] => {
+  const ofMetrics = destinationOf(metrics).map((each) => ({ ...each, temporality, histogramAggregation }));
+  const of = (wanted: Signal, isOn: boolean, ofSection: readonly Destination[]): readonly Destination[] => {
     if (!enabled || (wanted === "metrics" && !metrics.enabled)) return [];
-    return (
-      ofFile?.filter(({ signal }) => signal === wanted).map(({ destination }) => destination) ?? ofSections[wanted]
-    );
+    const placed = ofFile?.filter(({ signal }) => signal === wanted).map(({ destination }) => destination);
+    return placed ?? (isOn ? ofSection : []);
   };
-  return { traces: of("traces"), metrics: of("metrics"), logs: of("logs") };
+  return {
+    traces: of("traces", tracing.enabled, destinationOf(tracing)),
+    metrics: of("metrics", metrics.otlpEnabled, ofMetrics),
+    logs: of("logs", logging.otlpEnabled, destinationOf(logging)),
+    guestMetrics: of("metrics", metrics.otlpGuestsEnabled, ofMetrics),
+  };
 }
 
 function destinationOf(section: Observability["tracing" | "metrics" | "logging"]): readonly Destination[] {

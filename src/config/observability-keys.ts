@@ -147,6 +147,12 @@ const metrics = section("Metrics.", {
     },
   ),
   ...followingOtlpKeys("observability.metrics", "metrics"),
+  otlp_guests_enabled: withComputedDefault(
+    boolean,
+    "the value of `otlp_enabled`",
+    ({ get }) => get("observability.metrics.otlp_enabled") === true,
+    "Export the metrics of guests and of their calls over OTLP. They are not on the metrics page, so turn this on if the node is scraped.",
+  ),
 });
 
 const tracing = section("Traces. `blixard vm trace` works even if traces are not exported.", {

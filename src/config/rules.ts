@@ -72,8 +72,8 @@ function adviseOnMetricsPage({ observability: { enabled, metrics } }: Config): r
   ];
 }
 
-function adviseOnSchemes({ destinations: { traces, metrics, logs } }: Config): readonly string[] {
-  const incomplete = [...traces, ...metrics, ...logs].filter(
+function adviseOnSchemes({ destinations: { traces, metrics, logs, guestMetrics } }: Config): readonly string[] {
+  const incomplete = [...traces, ...metrics, ...logs, ...guestMetrics].filter(
     ({ endpoint, protocol }) => !endpoint.includes("://") && protocol?.startsWith("http/") === true,
   );
   return [...new Set(incomplete.map(({ endpoint }) => endpoint))].map(
@@ -120,6 +120,8 @@ function* checkOtlp({ observability, otelFile }: Config): Iterable<RuleViolation
   if (tracing.enabled && tracing.otlpEndpoint === undefined) yield withoutEndpoint("observability.tracing", "enabled");
   if (metrics.otlpEnabled && metrics.otlpEndpoint === undefined)
     yield withoutEndpoint("observability.metrics", "otlp_enabled");
+  else if (metrics.otlpGuestsEnabled && metrics.otlpEndpoint === undefined)
+    yield withoutEndpoint("observability.metrics", "otlp_guests_enabled");
   if (logging.otlpEnabled && logging.otlpEndpoint === undefined)
     yield withoutEndpoint("observability.logging", "otlp_enabled");
   for (const [section, signal] of Object.entries({ tracing, metrics, logging })) {

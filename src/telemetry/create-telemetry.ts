@@ -25,7 +25,7 @@ import { createInertMetrics } from "./metrics/inert-metrics.ts";
 import { createMetricsEngine, type MetricsEngine } from "./metrics/metrics-engine.ts";
 import type { DestinationStatus } from "./otlp/destination-status.ts";
 import { createOtlpClient, type OtlpClient } from "./otlp/otlp-client.ts";
-import { enabledDestinations, type Ending } from "./otlp/routes.ts";
+import { destinationsOfGuests, type Ending } from "./otlp/routes.ts";
 import type { Logger, LogLevel, Metrics, Telemetry, Tracing } from "./port.ts";
 import { createReportedTasks } from "./reported-tasks.ts";
 import { observeRecorder } from "./recorder/observe-recorder.ts";
@@ -130,7 +130,7 @@ export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
   const guests = createGuestTelemetry({
     ...foundation,
     nodeId: options.resource.nodeId,
-    site: enabledDestinations(options),
+    site: destinationsOfGuests(options),
     spool: options.spool,
     limits: options.guests,
     keeper: { keepOfVm: (spans) => keeper?.keepOfVm(spans) },

@@ -142,6 +142,8 @@ export interface MetricsOptions {
   /** Metrics of the Node.js runtime, the process and the host. */
   readonly runtimeMetrics: boolean;
   readonly destinations: readonly OtlpOptions[];
+  /** They get the metrics of guests. Default: `destinations`. */
+  readonly guestDestinations?: readonly OtlpOptions[];
   readonly exemplars?: ExemplarFilter;
   /** If true, histograms also record exponential buckets. Default true. */
   readonly exponentialHistograms?: boolean | undefined;

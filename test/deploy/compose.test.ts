@@ -135,6 +135,10 @@ describe("the compose file", () => {
     const others = warnings.filter((warning) => !warning.startsWith("observability.metrics.http_server.bind:"));
     assert.deepEqual(others, []);
     assert.equal(config.observability.metrics.otlpEnabled, false);
+    assert.deepEqual(
+      config.destinations.guestMetrics.map(({ endpoint }) => endpoint),
+      ["http://otel-collector:4317"],
+    );
     assert.deepEqual(config.observability.metrics.httpServer.bind, { host: "0.0.0.0", port: 9090 });
     assert.equal(config.node.id, "blixard");
   });

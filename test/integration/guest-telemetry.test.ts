@@ -28,7 +28,7 @@ import { keepInMemory, readSpans } from "#test/support/memory-history.ts";
 
 const PROTOBUF = { "content-type": "application/x-protobuf" };
 
-async function startNode(t: TestContext, guests?: GuestOptions) {
+async function startNode(t: TestContext, guests?: GuestOptions, isScraped = false) {
   const cleanup = new AsyncDisposableStack();
   t.after(() => cleanup.disposeAsync());
   const site = cleanup.use(await startOtlpReceiver());
@@ -38,7 +38,10 @@ async function startNode(t: TestContext, guests?: GuestOptions) {
   const telemetry = createTelemetry({
     resource: { serviceName: "blixard", serviceVersion: "1", clusterName: "a", clusterId: "a", nodeId: "node-1" },
     tracing: { enabled: true, samplingRatio: 0, destinations },
-    metrics: { enabled: true, runtimeMetrics: false, destinations, exportIntervalMs: 3_600_000 },
+    metrics: {
+      ...{ enabled: true, runtimeMetrics: false, destinations, exportIntervalMs: 3_600_000 },
+      ...(isScraped && { destinations: [], guestDestinations: destinations }),
+    },
     logging: { level: "error", format: "json", colour: false, destinations },
     spool: { directory, maximumBytes: 1 << 24, replayMetrics: false },
     ...(guests && { guests }),
@@ -389,6 +392,12 @@ describe("bad input", () => {
 });
 
 describe("destinations", () => {
+  test("get the metrics of guests from a node whose own are scraped", async (t) => {
+    const { site, startGuest } = await startNode(t, undefined, true);
+    await (await startGuest("web")).call("metrics", metricsRequest("shop.orders", [{ attributes: { a: "now" } }]));
+    await site.waitFor((received) => received.points.some(({ series }) => series === "shop.orders{a=now}"));
+  });
+
   test("get the spans that waited on disk while they were down", async (t) => {
     const { site, directory, startGuest } = await startNode(t);
     const { post } = await startGuest("web");

@@ -234,7 +234,7 @@ logger_provider:
 test("a file without providers exports nothing, and does not change other settings", () => {
   const toml = `[observability.tracing]\notlp_endpoint = "http://toml:4317"\nservice_name = "edge"`;
   const { config } = load(`file_format: "1.0"`, {}, toml);
-  assert.deepEqual(config.destinations, { traces: [], metrics: [], logs: [] });
+  assert.deepEqual(config.destinations, { traces: [], metrics: [], logs: [], guestMetrics: [] });
   assert.equal(config.observability.tracing.serviceName, "edge");
   assert.deepEqual(config.observability.context.propagators, []);
   assert.equal(config.observability.metrics.httpServer.enabled, true);
@@ -243,7 +243,7 @@ test("a file without providers exports nothing, and does not change other settin
 test("`disabled` disables everything", () => {
   const { config } = load(KITCHEN.replace("disabled: false", "disabled: ${OFF:-true}"));
   assert.equal(config.observability.enabled, false);
-  assert.deepEqual(config.destinations, { traces: [], metrics: [], logs: [] });
+  assert.deepEqual(config.destinations, { traces: [], metrics: [], logs: [], guestMetrics: [] });
 });
 
 test("the file selects the generator of trace IDs", () => {

@@ -78,6 +78,7 @@ tempo_url = "http://tempo:3200"
     assert.equal(traces?.tls?.clientKey?.reveal(), pem("key"));
     assert.equal(traces?.temporality, undefined);
     assert.equal(options.metrics.destinations[0]?.temporality, "delta");
+    assert.equal(options.metrics.guestDestinations?.[0]?.temporality, "delta");
     assert.deepEqual({ ...options.metrics.seriesLimits }, { "blixard.vm.state": 5000 });
     assert.deepEqual({ ...options.tracing.slowThresholdsMs }, { "vm.start": 10_000 });
     assert.equal(options.tracing.batch?.queueSize, 100);

@@ -16,10 +16,11 @@ export async function telemetryOptionsOf(
 ): Promise<TelemetryOptions> {
   const { enabled, metrics, tracing, logging, context, deploymentEnvironment, resourceAttributes, doctor } =
     config.observability;
-  const [traces, metricsTo, logs] = await Promise.all([
+  const [traces, metricsTo, logs, guestDestinations] = await Promise.all([
     otlpOptionsOf(config.destinations.traces, resource.environment),
     otlpOptionsOf(config.destinations.metrics, resource.environment),
     otlpOptionsOf(config.destinations.logs, resource.environment),
+    otlpOptionsOf(config.destinations.guestMetrics, resource.environment),
   ]);
   const { guests } = config.observability;
   const { maxSpans, maxSizeBytes } = tracing.recorder;
@@ -52,6 +53,7 @@ export async function telemetryOptionsOf(
       cardinalityLimit: metrics.cardinalityLimit,
       seriesLimits: metrics.cardinalityLimits,
       destinations: metricsTo,
+      guestDestinations,
     },
     logging: {
       level: logging.level,

@@ -38,6 +38,11 @@ export function enabledDestinations({ tracing, metrics, logging }: TelemetryOpti
   };
 }
 
+export function destinationsOfGuests(options: TelemetryOptions): Destinations {
+  const { destinations, guestDestinations = destinations } = options.metrics;
+  return enabledDestinations({ ...options, metrics: { ...options.metrics, destinations: guestDestinations } });
+}
+
 /** @throws BlixardError CONFIG_INVALID */
 export function createRoutes(destinations: Destinations, options: RoutesOptions): Routes {
   const spools: SignalSpool[] = [];
