@@ -57,7 +57,7 @@ export interface NodePorts extends MachinePorts {
   readonly guests: Guests;
   readonly usage: UsageReader;
   readonly calls: CallHistory;
-  readonly memberCounts: Pick<MemberCounts, "read" | "recall">;
+  readonly memberCounts: Pick<MemberCounts, "coolDown" | "read" | "recall">;
   readonly localPlane: Pick<
     NetworkPlane,
     | "inspect"

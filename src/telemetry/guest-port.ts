@@ -80,6 +80,8 @@ export interface MemberCounts {
     counts: RequestCounts,
     parts?: readonly StatementCounts[],
   ): void;
+  /** The VM's programs have just started again. */
+  coolDown(vmId: string): void;
   /** @param role its part in a comparison, which takes its counts. Undefined: only its load is read */
   read(vmId: string, role: "new" | "old" | undefined): Pick<MemberReading, "isDisturbed" | "sources">;
   recall(vmId: string, period: PastPeriod): Pick<MemberReading, "isDisturbed" | "sources">;

@@ -156,7 +156,7 @@ export const noUsage: UsageReader = {
 };
 
 const noReading = () => ({ isDisturbed: false, sources: [] });
-export const noMemberCounts = { read: noReading, recall: noReading };
+export const noMemberCounts = { coolDown: () => undefined, read: noReading, recall: noReading };
 
 const noNodes: NodeClients = () => {
   throw new BlixardError("NODE_UNREACHABLE", "there are no other nodes");

@@ -91,9 +91,13 @@ export function findCause(evidence: QueryEvidence): Exclude<Measure, "failures">
   const [lostMs, addedMs] = [ofNew.requestMs - ofOld.requestMs, ofNew.queryMs - ofOld.queryMs];
   if (ofNew.requestMs < SLOWER.factor * ofOld.requestMs + SLOWER.addedMs) return undefined;
   if (addedMs > MOST_OVERLAP * lostMs) return undefined;
-  const manyQueries = Math.max(MANY_QUERIES.factor * ofOld.queries, ofOld.queries + MANY_QUERIES.added);
-  if (ofNew.queries >= manyQueries) return "calls";
+  if (areManyMoreQueries(ofNew.queries, ofOld.queries)) return "calls";
   return addedMs >= lostMs / 2 ? "durationSumMs" : undefined;
+}
+
+/** Both numbers are for one request. */
+export function areManyMoreQueries(ofNew: number, ofOld: number): boolean {
+  return ofNew >= Math.max(MANY_QUERIES.factor * ofOld, ofOld + MANY_QUERIES.added);
 }
 
 /** Returns 0 unless the period shows many more queries, and requests that are slower for them. */

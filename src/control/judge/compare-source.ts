@@ -193,7 +193,7 @@ export function findWorse(evidence: SourceEvidence): Finding | undefined {
   if (evidence.errorSuspicion >= PROOF && isLarger(errors)) return { kind: "errors", ...errors };
   if (evidence.hangingRounds >= HANGING.rounds) return { kind: "hangs" };
   // From 240 to 260 ms, all requests cross the limit of a bucket, and nobody minds.
-  if (meanMsOf(newTotal) < TOLERATED * meanMsOf(oldTotal) + NOTICEABLE_MS) return undefined;
+  if (!isNoticeablySlower(newTotal, oldTotal)) return undefined;
   for (const test of slowTests.toReversed()) {
     const limitMs = limitOf(test, evidence);
     if (limitMs === undefined || evidence[test.field] < PROOF) continue;
@@ -201,6 +201,10 @@ export function findWorse(evidence: SourceEvidence): Finding | undefined {
     if (isLarger(slow)) return { kind: "slow", limitMs, ...slow };
   }
   return undefined;
+}
+
+export function isNoticeablySlower(ofNew: RequestCounts | undefined, ofOld: RequestCounts | undefined): boolean {
+  return meanMsOf(ofNew) >= TOLERATED * meanMsOf(ofOld) + NOTICEABLE_MS;
 }
 
 /** Such a version has not shown that it works, even if the old one fails as often. */
@@ -234,7 +238,7 @@ export function failedShare(counts: RequestCounts | undefined): Share {
 }
 
 /** The totals must support the verdict, because people read those. */
-function isLarger({ ofNew, ofOld }: Record<"ofNew" | "ofOld", Share>): boolean {
+export function isLarger({ ofNew, ofOld }: Record<"ofNew" | "ofOld", Share>): boolean {
   return ofNew.bad * ofOld.all > TOLERATED * ofOld.bad * ofNew.all;
 }
 

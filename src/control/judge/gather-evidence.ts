@@ -11,6 +11,7 @@ export interface Sides extends Versions {
   readonly newVmIds: readonly string[];
   /** Undefined: the old version has no members, so its earlier requests stand in. */
   readonly oldVmIds: readonly string[] | undefined;
+  readonly startedVmIds?: readonly string[];
 }
 
 export interface EvidencePorts {
@@ -32,7 +33,8 @@ export async function gatherEvidence(
   if (before?.time !== undefined && Math.abs(nowMs - timestampMs(before.time)) < 0.9 * JUDGE_INTERVAL_MS) return before;
   const some = (vmIds: readonly string[]): string[] => vmIds.toSorted().slice(0, MAXIMUM_MEMBERS);
   const [newVmIds, oldVmIds] = [some(sides.newVmIds), sides.oldVmIds && some(sides.oldVmIds)];
-  const { members } = await readMembers({ vmIds: [...newVmIds, ...(oldVmIds ?? [])], newVmIds });
+  const { startedVmIds = [] } = sides;
+  const { members } = await readMembers({ vmIds: [...newVmIds, ...(oldVmIds ?? [])], newVmIds, startedVmIds });
   const readingsOf = (vmIds: string[]) => vmIds.flatMap((id) => members.get(id) ?? []);
   // The first answer about old members may have counts from the release before.
   const round = { newMembers: readingsOf(newVmIds), oldMembers: oldVmIds && readingsOf(before ? oldVmIds : []) };

@@ -46,7 +46,8 @@ export const JUDGE_INTERVAL_MS = 10_000;
 const MORE_CALLS = 1.1;
 
 /** Begins with requests that the nodes remember. They are not weighed, but count in the totals. */
-export function beginEvidence({ newMembers, oldMembers = [] }: Round): Evidence {
+export function beginEvidence({ newMembers, oldMembers: recalled = [] }: Round): Evidence {
+  const oldMembers = recalled.map(withEnoughTraffic);
   const sources = countSources.flatMap((source) => {
     // Until the first round, the node does not know that the guest of a single VM is cold.
     const [ofNew, ofOld] = [sideOf(isReadFromTraffic(source) ? [] : newMembers, source), sideOf(oldMembers, source)];
@@ -58,6 +59,12 @@ export function beginEvidence({ newMembers, oldMembers = [] }: Round): Evidence 
       : { source, ...totals, oldMemberRounds, oldWaiting: Math.max(0, ...ofOld.waiting) };
   });
   return create(EvidenceSchema, { verdict: Verdict.TOO_LITTLE_TRAFFIC, sources });
+}
+
+/** A predecessor that has only just started has little but its cold traffic, and that is better than no comparison. */
+function withEnoughTraffic(member: MemberReading): MemberReading {
+  if (member.sources.every(({ cold, requests }) => cold === undefined || requests >= ENOUGH_REQUESTS)) return member;
+  return { ...member, sources: member.sources.map((each) => ({ ...each, ...sumCounts([each, each.cold]) })) };
 }
 
 export function planEvidence(before: Evidence, round: Round, versions: Versions): Evidence {

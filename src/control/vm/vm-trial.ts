@@ -5,17 +5,19 @@
  */
 import type { Evidence } from "#gen/api/blixard/v1/group_pb.ts";
 import type { Clock } from "#base/clock.ts";
-import type { Standing } from "#model/network/serving.ts";
+import { isReadFromTraffic } from "#model/group/request-counts.ts";
+import { PROVING_MS, type Standing } from "#model/network/serving.ts";
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
+import { startOfPrograms } from "#model/vm/program-restart.ts";
 import { isCleanExit } from "#model/vm/vm-exit.ts";
 import type { Vm, VmRelease } from "#model/vm/vm.ts";
 import { type EvidencePorts, gatherEvidence, recallRequests } from "../judge/gather-evidence.ts";
 import { isAboutRequests } from "../judge/judge-requests.ts";
 import { DEFAULT_DEADLINE_MS, hasProved, judgeVersion, newFailuresOf } from "../judge/judge-version.ts";
+import { looksAsBefore, type PastTraffic, RECENT_MS } from "../judge/looks-as-before.ts";
 import { followMember, isServing, MAXIMUM_STEP_MS, type Member } from "../judge/members.ts";
 import { beginEvidence, JUDGE_INTERVAL_MS } from "../judge/plan-evidence.ts";
 import type { Verdict } from "../judge/verdict.ts";
-import { startOfPrograms } from "#model/vm/program-restart.ts";
 
 /** Its times are monotonic. */
 export interface VmTrial {
@@ -25,10 +27,15 @@ export interface VmTrial {
   readonly observedMs: number;
   readonly evidence: Evidence | undefined;
   readonly judgedAtMs: number;
+  readonly past: PastTraffic;
+  /** Its own traffic gives no cause for a longer comparison. */
+  readonly isCleared: boolean;
 }
 
 /** A VM whose predecessor had requests is compared for this long. It has no canary, so all clients meet a bad version. */
 const COMPARISON_MS = 60_000;
+/** The round at the end of `PROVING_MS` is the first that can clear a VM. Timers are not exact. */
+const EARLIEST_CLEARING_MS = PROVING_MS - JUDGE_INTERVAL_MS / 2;
 /** Nobody knows yet whether such a program is a migration or a worker, and the first apply of a worker waits this long. */
 const FIRST_RUN_MS = 60_000;
 
@@ -44,6 +51,8 @@ export function followVm(known: VmTrial | undefined, vm: Vm, standing: Standing,
     observedMs: (earlier?.observedMs ?? 0) + (member.phaseMs > 0 && isServing(member) ? elapsedMs : 0),
     evidence: earlier?.evidence,
     judgedAtMs: earlier?.judgedAtMs ?? -Infinity,
+    past: earlier?.past ?? { all: [], recent: [] },
+    isCleared: earlier?.isCleared ?? false,
   };
 }
 
@@ -55,20 +64,42 @@ export async function withRound(ports: EvidencePorts & { readonly clock: Clock }
     return trial;
   const { predecessor } = release;
   const sides = { newName: "it", oldName: predecessor && "its predecessor", newVmIds: [id], oldVmIds: undefined };
-  const evidence = await gatherEvidence(ports, sides, trial.evidence);
-  if (trial.evidence !== undefined) return { ...trial, judgedAtMs, evidence };
+  const startedVmIds = trial.evidence === undefined ? [id] : [];
+  const evidence = await gatherEvidence(ports, { ...sides, startedVmIds }, trial.evidence);
+  const startTimeMs = Math.max(release.timeMs, startOfPrograms(trial.member.vm.status) ?? 0);
+  if (trial.evidence !== undefined) {
+    const { past, observedMs } = trial;
+    const mayClear = observedMs >= EARLIEST_CLEARING_MS && observedMs < COMPARISON_MS && hasOnlyReadTraffic(evidence);
+    const isCleared = mayClear && looksAsBefore(await recallRequests(ports, id, { startTimeMs }), past, observedMs);
+    return { ...trial, judgedAtMs, evidence, isCleared };
+  }
   // The first answer only begins the rounds, because it may have counts of the guest before.
-  const [newMembers, oldMembers] = await Promise.all([
-    recallRequests(ports, id, { startTimeMs: Math.max(release.timeMs, startOfPrograms(trial.member.vm.status) ?? 0) }),
+  const lastMinute = predecessor && {
+    ...predecessor,
+    startTimeMs: Math.max(predecessor.startTimeMs, predecessor.endTimeMs - RECENT_MS),
+  };
+  const [newMembers, all = [], recent = []] = await Promise.all([
+    recallRequests(ports, id, { startTimeMs }),
     predecessor && recallRequests(ports, id, predecessor),
+    lastMinute && recallRequests(ports, id, lastMinute),
   ]);
   // A server that has just started cannot ask the nodes yet.
   if (newMembers.every(({ isDisturbed }) => isDisturbed)) return trial;
-  return { ...trial, judgedAtMs, evidence: beginEvidence({ newMembers, oldMembers }) };
+  return { ...trial, judgedAtMs, past: { all, recent }, evidence: beginEvidence({ newMembers, oldMembers: all }) };
+}
+
+function sourcesOfPredecessor(evidence: Evidence | undefined): readonly string[] {
+  return (evidence?.sources ?? []).filter(({ oldTotal }) => (oldTotal?.requests ?? 0) > 0).map(({ source }) => source);
+}
+
+/** The requests of a route or an SDK are always compared for the whole time. */
+function hasOnlyReadTraffic(evidence: Evidence): boolean {
+  const sources = sourcesOfPredecessor(evidence);
+  return sources.length > 0 && sources.every(isReadFromTraffic);
 }
 
 /** Pure. @param isLikelyToEnd see `StackService.mayEnd` */
-export function judgeVm({ member, evidence, observedMs }: VmTrial, isLikelyToEnd: boolean): Verdict {
+export function judgeVm({ member, evidence, observedMs, isCleared }: VmTrial, isLikelyToEnd: boolean): Verdict {
   const { intent, status } = member.vm;
   const { release } = intent;
   const pending = { kind: "pending", reason: "observing", message: "" } as const;
@@ -78,7 +109,7 @@ export function judgeVm({ member, evidence, observedMs }: VmTrial, isLikelyToEnd
   const [exit] = newFailuresOf(member.vm);
   if (mayEnd && status.completion !== undefined && exit !== undefined && isCleanExit(exit)) return good;
   if (release?.state === "failed") return !isAboutRequests(release.fault) && hasProved([member], 1) ? good : pending;
-  const hadRequests = evidence?.sources.some(({ oldTotal }) => (oldTotal?.requests ?? 0) > 0) === true;
+  const wantedMs = sourcesOfPredecessor(evidence).length > 0 && !isCleared ? COMPARISON_MS : 0;
   const verdict = judgeVersion({
     subject: undefined,
     count: 1,
@@ -88,7 +119,7 @@ export function judgeVm({ member, evidence, observedMs }: VmTrial, isLikelyToEnd
     isTrusted: false,
     mayQueue: false,
     deadlineMs: deadlineMsOf(member),
-    comparison: { evidence, observedMs, wantedMs: hadRequests ? COMPARISON_MS : 0, patienceMs: DEFAULT_DEADLINE_MS },
+    comparison: { evidence, observedMs, wantedMs, patienceMs: DEFAULT_DEADLINE_MS },
   });
   // Each attempt gets the whole time, or several that fail would add up to a good one.
   return verdict.kind === "good" && member.phaseMs < patienceForEndMs(release, isLikelyToEnd) ? pending : verdict;

@@ -14,7 +14,7 @@ export type CountSource = (typeof countSources)[number];
 
 /**
  * No health check keeps such traffic from a program that still starts, migrates its database or probes for tables. So
- * nothing of it counts while the member is cold, and a few stray failures hold no release up.
+ * nothing of it counts against a member that is cold, and a few stray failures hold no release up.
  */
 export function isReadFromTraffic(source: string): boolean {
   return source === "calls" || source === "queries";
@@ -39,6 +39,8 @@ export interface SourceReading extends RequestCounts {
   readonly slowExample?: ExampleSpan | undefined;
   /** Only the queries of a new member have these. */
   readonly statements?: readonly StatementCounts[];
+  /** What was read from the traffic of a past period while the member was cold. The other counts leave it out. */
+  readonly cold?: RequestCounts | undefined;
 }
 
 export interface ExampleSpan {
@@ -65,6 +67,8 @@ export interface MemberQuestion {
   readonly vmIds: readonly string[];
   /** Present for a comparison: the nodes hand over their counts, and keep examples of the requests of these VMs. */
   readonly newVmIds?: readonly string[];
+  /** The programs of these VMs have just started. To its node, two quick releases of one VM look like one. */
+  readonly startedVmIds?: readonly string[];
   /** The nodes return what they remember of this period, with the most requests that waited in it. */
   readonly period?: PastPeriod;
   /** Only the VMs' own nodes are asked. */

@@ -24,6 +24,7 @@ const traffic: Readonly<Record<string, readonly JudgedCalls[]>> = {
   worker: [poll],
   "worker with duplicates": [poll, queries("INSERT INTO seen (id) VALUES (?)", 20, "1062")],
   "worker with a typo": [poll, queries("UPDATE jobs SET stat = ? WHERE id = ?", 2, "1054")],
+  "worker that starts": [],
   shop: [pages(10), page],
   "shop with a loop": [pages(55), page, queries("SELECT * FROM products WHERE id = ?", 37 * PAGES)],
 };
@@ -37,6 +38,17 @@ function readTraffic({ cluster: { scheduler }, machines }: Scene): void {
     }
     scheduler.after(STEP_MS, step);
   });
+}
+
+async function release(scene: Scene, commandLine: string) {
+  const { cluster } = scene;
+  const verdict = () => verdictOfVm(cluster.view().findVm("app") ?? assert.fail(), cluster.clock.now());
+  await scene.vms.updateVm({ vm: "app", spec: { commandLine } });
+  const startMs = cluster.clock.now();
+  await scene.vms.restartVm({ vm: "app" });
+  await scene.pass(5000);
+  await scene.until("the verdict", () => verdict().kind !== "pending");
+  return { verdict: `${verdict().reason}: ${verdict().message}`, seconds: (cluster.clock.now() - startMs) / 1000 };
 }
 
 scenario("a group of workers goes back for a wrong statement, and not for duplicates", { nodes: 2 }, async (scene) => {
@@ -77,15 +89,25 @@ for (const [good, bad, expected] of [
   ],
 ] as const) {
   scenario(`a single VM that becomes a ${bad} goes back`, { nodes: 1 }, async (scene) => {
-    const verdict = () => verdictOfVm(scene.cluster.view().findVm("app") ?? assert.fail(), scene.cluster.clock.now());
     readTraffic(scene);
     await scene.createVm("app", { commandLine: good });
     await scene.pass(60_000);
-    await scene.vms.updateVm({ vm: "app", spec: { commandLine: bad } });
-    await scene.settle(scene.vms.restartVm({ vm: "app" }));
-    await scene.until("the verdict", () => verdict().kind !== "pending");
-    assert.match(`${verdict().reason}: ${verdict().message}`, expected);
+    assert.match((await release(scene, bad)).verdict, expected);
     await scene.pass(10_000);
     await scene.expectVm("app", { state: "running", spec: { commandLine: good } });
   });
 }
+
+scenario("a single worker passes as soon as it works as before", { nodes: 1 }, async (scene) => {
+  readTraffic(scene);
+  await scene.createVm("app", { commandLine: "worker" });
+  await scene.pass(10_000);
+  const good = await release(scene, "worker with duplicates");
+  assert.ok(good.verdict === "serving: " && good.seconds < 30, JSON.stringify(good));
+  // Its predecessor has had only cold traffic, and its own first 30 seconds still do not count.
+  const bad = await release(scene, "worker with a typo");
+  assert.ok(bad.verdict.startsWith("more_errors: ") && bad.seconds >= 60, JSON.stringify(bad));
+  await scene.pass(20_000);
+  const silent = await release(scene, "worker that starts");
+  assert.ok(silent.verdict === "serving: " && silent.seconds >= 60, JSON.stringify(silent));
+});

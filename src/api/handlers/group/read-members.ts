@@ -13,6 +13,7 @@ import {
   type MemberReading,
   type ReadMembers,
   type SourceReading,
+  sumCounts,
 } from "#model/group/request-counts.ts";
 import type { NodePorts, ServerPorts } from "../../ports.ts";
 import { askNodes } from "../ask-nodes.ts";
@@ -23,8 +24,9 @@ const VMS_PER_CALL = 2000;
 
 export function readLocalMembers(
   { usage, memberCounts }: LocalPorts,
-  { vmIds, newVmIds, isComparison, period }: ReadMembersRequest,
+  { vmIds, newVmIds, startedVmIds, isComparison, period }: ReadMembersRequest,
 ) {
+  for (const vmId of startedVmIds) memberCounts.coolDown(vmId);
   const young = new Set(newVmIds);
   const members = vmIds.flatMap((vmId) => {
     const role = young.has(vmId) ? "new" : "old";
@@ -33,8 +35,9 @@ export function readLocalMembers(
       : memberCounts.read(vmId, isComparison ? role : undefined);
     const cpu = usage.recentCpu(vmId);
     if (cpu === undefined && sources.length === 0 && !isDisturbed) return [];
-    const messages = sources.map(({ durations, statements = [], ...counts }) => {
-      return { ...counts, durations: [...durations], statements: [...statements] };
+    const messages = sources.map(({ durations, statements = [], cold, ...counts }) => {
+      const copies = { durations: [...durations], statements: [...statements] };
+      return { ...counts, ...copies, ...(cold && { cold: { ...cold, durations: [...cold.durations] } }) };
     });
     return { vmId, cpu, isDisturbed, sources: messages };
   });
@@ -50,7 +53,8 @@ export function createMemberReader(): { readonly read: ReadMembers; connect(port
   };
 }
 
-async function readMembers(ports: ServerPorts, { vmIds, newVmIds, period, isOnlyCpu = false }: MemberQuestion) {
+async function readMembers(ports: ServerPorts, question: MemberQuestion) {
+  const { vmIds, newVmIds, startedVmIds = [], period, isOnlyCpu = false } = question;
   const view = ports.cache.snapshot();
   const homes = new Map(vmIds.map((vmId) => [vmId, view.placements.get(vmId)?.value.nodeId]));
   const ownVmIds = Map.groupBy(vmIds, (vmId) => homes.get(vmId));
@@ -66,6 +70,7 @@ async function readMembers(ports: ServerPorts, { vmIds, newVmIds, period, isOnly
       const request = create(ReadMembersRequestSchema, {
         vmIds: some,
         newVmIds: [...(newVmIds ?? [])],
+        startedVmIds: [...startedVmIds],
         isComparison: newVmIds !== undefined,
         ...(period && { period }),
       });
@@ -95,11 +100,14 @@ async function readMembers(ports: ServerPorts, { vmIds, newVmIds, period, isOnly
 
 /** An agent is not trusted, and what it sends is stored and shown. */
 function isSane(reading: SourceReading): boolean {
-  const { requests, failures, durations, durationSumMs, requestsPerSecond, waiting } = reading;
+  const { requestsPerSecond, waiting, cold = sumCounts([]) } = reading;
   const hasIds = [reading.failedExample, reading.slowExample].every(
     (span) => span === undefined || /^[0-9a-f]{32} [0-9a-f]{16}$/.test(`${span.traceId} ${span.spanId}`),
   );
-  return hasIds && [requests, failures, durationSumMs, requestsPerSecond, waiting].concat(durations).every(isAmount);
+  const counts = [reading, cold].flatMap((each) =>
+    [each.requests, each.failures, each.durationSumMs].concat(each.durations),
+  );
+  return hasIds && [requestsPerSecond, waiting].concat(counts).every(isAmount);
 }
 
 function isSaneStatement({ text, errorCode, calls, failures, durationSumMs }: StatementCounts): boolean {

@@ -74,6 +74,10 @@ export function createMemberCounts(clock: Time): MemberLedger {
     return member.counters.getOrInsertComputed(source, () => new Counter(member, clock));
   }
 
+  function coolDown(vmId: string): void {
+    for (const counter of members.get(vmId)?.counters.values() ?? []) counter.coolDown();
+  }
+
   return {
     counterOf,
     addTraffic: (vmId, source, counts, parts = []) => counterOf(vmId, source).addTraffic(counts, parts),
@@ -82,12 +86,12 @@ export function createMemberCounts(clock: Time): MemberLedger {
       member.wasHalted = wasHalted;
       return { [Symbol.dispose]: () => void (member.wasHalted = undefined) };
     },
+    coolDown,
     read(vmId, role) {
       const member = role === undefined ? (members.get(vmId) ?? newMember()) : memberOf(vmId);
       const sources = Array.from(member.counters, ([source, counter]) => ({ source, ...counter.read(role) }));
-      // A single VM keeps its ID, and its new guest is as cold as a new member.
-      if (role === "new" && clock.monotonicMs() - member.comparedAtMs > COMPARISON_MS)
-        for (const counter of member.counters.values()) counter.coolDown();
+      // A comparison begins when a new member serves, and its warm-up begins then too.
+      if (role === "new" && clock.monotonicMs() - member.comparedAtMs > COMPARISON_MS) coolDown(vmId);
       if (role !== undefined) Object.assign(member, { comparedAtMs: clock.monotonicMs(), isNew: role === "new" });
       return { isDisturbed: member.wasHalted?.() ?? false, sources };
     },
@@ -108,6 +112,7 @@ type Counts = ReturnType<typeof sumCounts>;
 interface HistoryStep {
   readonly startMs: number;
   counts: Counts;
+  cold?: Counts;
   mostWaiting: number;
 }
 
@@ -126,6 +131,7 @@ class Counter implements RequestCounter {
   #counts = sumCounts([]);
   readonly #history: HistoryStep[] = [];
   #firstAtMs = Infinity;
+  #cooledAtMs = -Infinity;
   /** The requests of the last steps, oldest first. */
   readonly #steps: { readonly step: number; requests: number }[] = [];
   #reportedRate = { value: 0, untilMs: 0 };
@@ -160,9 +166,13 @@ class Counter implements RequestCounter {
   addTraffic(counts: RequestCounts, statements: readonly StatementCounts[]): void {
     const nowMs = this.#clock.monotonicMs();
     this.#addToRate(counts.requests, nowMs);
-    if (counts.requests === 0 || !this.#isWarm(nowMs)) return;
-    this.#counts = sumCounts([this.#counts, counts]);
+    if (counts.requests === 0) return;
     const step = this.#stepAt(nowMs);
+    if (!this.#isWarm(nowMs)) {
+      step.cold = sumCounts([step.cold, counts]);
+      return;
+    }
+    this.#counts = sumCounts([this.#counts, counts]);
     step.counts = sumCounts([step.counts, counts]);
     if (!this.#member.isNew || !this.#isCompared()) return;
     for (const part of statements) this.#statements.set(part.text, addStatement(this.#statements.get(part.text), part));
@@ -209,7 +219,8 @@ class Counter implements RequestCounter {
   }
 
   coolDown(): void {
-    if (this.#firstAtMs < Infinity) this.#firstAtMs = this.#clock.monotonicMs();
+    this.#cooledAtMs = this.#clock.monotonicMs();
+    if (this.#firstAtMs < Infinity) this.#firstAtMs = this.#cooledAtMs;
   }
 
   recall({ startAgeMs, endAgeMs }: PastPeriod): Omit<SourceReading, "source"> {
@@ -217,9 +228,11 @@ class Counter implements RequestCounter {
     const steps = this.#history.filter(({ startMs }) => nowMs - startMs <= startAgeMs && nowMs - startMs >= endAgeMs);
     const waiting = Math.max(0, ...steps.map(({ mostWaiting }) => mostWaiting));
     const sum = sumCounts(steps.map(({ counts }) => counts));
+    const cold = sumCounts(steps.map((step) => step.cold));
     return {
       ...sum,
-      requestsPerSecond: sum.requests / (Math.max(1, steps.length) * (HISTORY_STEP_MS / 1000)),
+      ...(cold.requests > 0 && { cold }),
+      requestsPerSecond: (sum.requests + cold.requests) / (Math.max(1, steps.length) * (HISTORY_STEP_MS / 1000)),
       waiting,
     };
   }
@@ -234,7 +247,8 @@ class Counter implements RequestCounter {
 
   #stepAt(nowMs: number): HistoryStep {
     const last = this.#history.at(-1);
-    if (last !== undefined && nowMs - last.startMs < HISTORY_STEP_MS) return last;
+    // A step belongs to one version.
+    if (last !== undefined && nowMs - last.startMs < HISTORY_STEP_MS && last.startMs >= this.#cooledAtMs) return last;
     const step = { startMs: nowMs, counts: sumCounts([]), mostWaiting: 0 };
     if (this.#history.push(step) > HISTORY_STEPS) this.#history.shift();
     return step;
