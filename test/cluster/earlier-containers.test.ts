@@ -72,7 +72,7 @@ test("containers of the last release resume, move, fail over and come from templ
     // An image of this time boots on both releases. Its guest cannot move to the earlier one, but fails over to it.
     await importShellImage(first.node, "between", { Env: ["OF_IMAGE=between"] });
     assert.equal(await hasKernel("between"), true);
-    await createOnFirst("vm create web --image between --memory 128MiB --root-disk ephemeral");
+    await createOnFirst("vm create web --image between --memory 128MiB --root ephemeral");
     assert.match((await kernelOf("web")) ?? "", /^\d+\.\d+/);
     const refused = await first.node.cli(["vm", "migrate", "web", "--to", second.id, "--wait"]);
     assert.match(refused.stderr, /has release 0\.2/);
