@@ -6,7 +6,7 @@
  */
 import type { MaterializedImage } from "#model/image/image.ts";
 import type { SecretValues } from "#model/secret/vm-secrets.ts";
-import type { ProgramControl } from "#model/vm/program-restart.ts";
+import type { ProgramControl } from "#model/program-restart.ts";
 import type { VmOwner, VmSpec } from "#model/vm/vm.ts";
 import type { ProgramExit } from "#model/vm/program-exit.ts";
 

@@ -29,7 +29,7 @@ import { ageText, changeText, secondText, shortDuration, timestampMs, timestampT
 import { keptDataText } from "./trash-texts.ts";
 import { programFieldNames, programFields, type VmProgram } from "#model/vm/vm-programs.ts";
 import { kernelProperties } from "./kernel-texts.ts";
-import { describeProgramChange } from "#model/vm/program-restart.ts";
+import { describeProgramChange } from "#model/program-restart.ts";
 
 /** `running` */
 export function stateName(state: VmState | undefined): string {

@@ -30,7 +30,7 @@ import { mapModel } from "./mapping.ts";
 import { diskSetMapping } from "./disk-set-codec.ts";
 import type { OlderKernel } from "#model/runtime-version.ts";
 import { changeWithStart, hasSeveralPrograms, whyBoot } from "#model/vm/program-changes.ts";
-import { type ProgramChange, stoppedProgramsOf, whyProgramsAreNotReady } from "#model/vm/program-restart.ts";
+import { type ProgramChange, stoppedProgramsOf, whyProgramsAreNotReady } from "#model/program-restart.ts";
 
 /** Baggage belongs to its caller and is not shown to others. */
 const trace = { toWire: (context: TraceContext) => traceCodec.toWire({ ...context, baggage: "" }) };

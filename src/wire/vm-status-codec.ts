@@ -37,7 +37,7 @@ import { omitEmpty, oneOf, orElse, orUndefined, required, unchanged } from "./fi
 import { mapModel } from "./mapping.ts";
 import { publishedPortMapping } from "./vm-network-codec.ts";
 import { vmSpecCodec } from "./vm-spec-codec.ts";
-import { type ProgramRestart, programRestartStates } from "#model/vm/program-restart.ts";
+import { type ProgramRestart, programRestartStates } from "#model/program-restart.ts";
 
 /** A node's reports are ordered by the run of its daemon, then by their number. */
 export interface ReportOrder {

@@ -26,7 +26,7 @@ import type { StopPurpose } from "./machine-observation.ts";
 import { isKept, type MachineObservation, type VmObservation } from "./vm-observation.ts";
 import { findAwaitedVolume } from "#disks/rules/vm-volumes.ts";
 import { volumesDueAtMs, WAITING_FOR_VOLUME } from "#disks/node/volume-observation.ts";
-import { owesBoot } from "#model/vm/program-restart.ts";
+import { owesBoot } from "#model/program-restart.ts";
 
 export type VmGoal =
   | { readonly kind: "assigned"; readonly assignment: VmAssignment }

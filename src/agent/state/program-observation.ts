@@ -15,7 +15,7 @@ import {
   programsText,
   revisionOf,
   stoppedProgramsOf,
-} from "#model/vm/program-restart.ts";
+} from "#model/program-restart.ts";
 import type { VmAssignment, VmCheck } from "#model/vm/vm.ts";
 import type { ProgramStatus } from "#runtime/machine-programs.ts";
 import { acknowledge, type MachineObservation, type ProgramWatch, type VmObservation } from "./vm-observation.ts";

@@ -30,7 +30,7 @@ import {
   type SnapshotEvent,
 } from "#model/vm/vm.ts";
 import type { VmLiveness } from "#model/liveness/liveness.ts";
-import type { ProgramRestart } from "#model/vm/program-restart.ts";
+import type { ProgramRestart } from "#model/program-restart.ts";
 
 export interface MachineObservation {
   readonly instanceId: string;

@@ -1,4 +1,4 @@
-/** Carries out a restart that needs no boot (`model/vm/program-restart.ts`), and waits for the new programs. */
+/** Carries out a restart that needs no boot (`model/program-restart.ts`), and waits for the new programs. */
 import { momentOf } from "#base/clock.ts";
 import { causeChain, toBlixardError } from "#base/errors.ts";
 import { unlessAborted, withDeadline } from "#base/waiting.ts";

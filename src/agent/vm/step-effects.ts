@@ -32,7 +32,7 @@ import type { StepTrace } from "./vm-operation.ts";
 import { guestSpecOf } from "#disks/rules/vm-volumes.ts";
 import type { MaterializedImage } from "#model/image/image.ts";
 import { MAIN_PROGRAM } from "#model/program-names.ts";
-import { stoppedProgramsOf } from "#model/vm/program-restart.ts";
+import { stoppedProgramsOf } from "#model/program-restart.ts";
 import type { ProgramRequest } from "#runtime/machine-programs.ts";
 
 const PERMIT_RETRY = { initialMs: 100, maximumMs: 2000 };

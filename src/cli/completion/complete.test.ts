@@ -19,7 +19,7 @@ const complete = (...words: string[]): Promise<readonly string[]> =>
 test("nouns, verbs and options are completed", async () => {
   assert.deepEqual(await complete("v"), ["vm", "volume"]);
   assert.ok((await complete("")).includes("completion"));
-  assert.deepEqual(await complete("vm", "re"), ["restart", "resume"]);
+  assert.deepEqual(await complete("vm", "re"), ["restart", "renew-kernel", "resume"]);
   assert.deepEqual(await complete("vm", "create", "--mem"), ["--memory"]);
   assert.ok((await complete("vm", "create", "--")).includes("--on-node-loss"));
   assert.deepEqual(await complete("completion", ""), ["bash", "zsh", "fish"]);

@@ -68,7 +68,7 @@ import { hasSameSecrets } from "#model/secret/vm-secrets.ts";
 import { pinSecrets } from "#kinds/declared/secret/vm-secrets.ts";
 import { hasSameAfter } from "#model/after.ts";
 import { findPinnedImage } from "#kinds/vm-settings.ts";
-import { programsText, stoppedProgramsOf } from "#model/vm/program-restart.ts";
+import { programsText, stoppedProgramsOf } from "#model/program-restart.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { planRestartCost, type RestartCost } from "./restart-cost.ts";
 

@@ -1,7 +1,7 @@
 /** Says in the plan of an apply whether a VM with several programs boots for its new settings, or which programs restart. Pure. */
 import { withNewestSecrets } from "#kinds/declared/secret/vm-secrets.ts";
 import { changeWithStart, hasSeveralPrograms } from "#model/vm/program-changes.ts";
-import { describeProgramChange } from "#model/vm/program-restart.ts";
+import { describeProgramChange } from "#model/program-restart.ts";
 import { wantedSettings } from "#model/vm/vm-intent.ts";
 import { differingSettings } from "#model/vm/vm-update.ts";
 import type { Vm, VmSettings } from "#model/vm/vm.ts";

@@ -18,7 +18,7 @@ import { actorOf, type Explanation, fromHistory, inOrder, SAME_MOMENT_MS, type T
 import { describeVmDisk, effectiveSpecOf, isLeaving, volumesOf } from "#disks/rules/vm-volumes.ts";
 import { livenessWarningOf } from "#model/liveness/liveness.ts";
 import { whyMoved } from "#model/vm/move-vm.ts";
-import { describeProgramChange } from "#model/vm/program-restart.ts";
+import { describeProgramChange } from "#model/program-restart.ts";
 
 export type VmHistoryView = Pick<StoreView, "applies" | "measuredTime" | "nodeHistories" | "policy" | "status">;
 

@@ -17,7 +17,7 @@ import type { Vm } from "#model/vm/vm.ts";
 import { type Comparison, judgeRequests } from "./judge-requests.ts";
 import { isServing, isSteady, type Member, nameOfMember } from "./members.ts";
 import type { Reason, Verdict } from "./verdict.ts";
-import { failureOfProgramRestart } from "#model/vm/program-restart.ts";
+import { failureOfProgramRestart } from "#model/program-restart.ts";
 
 export interface Trial {
   /** Names the version in messages, as "version 7" does. Undefined: they are about a single VM. */

@@ -28,7 +28,7 @@ import { awaitsSuccessor, hasWaitedTooLong, needsSuccessor } from "./successor.t
 import type { Expiry } from "../loop/expiry.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { type PlacementDecision, planPlacements } from "../scheduler/plan-placements.ts";
-import { isChangingPrograms } from "#model/vm/program-restart.ts";
+import { isChangingPrograms } from "#model/program-restart.ts";
 
 /** Maximum number of VMs per node that are down at a time because of the drain. */
 export const MAXIMUM_LEAVING_VMS = 4;

@@ -6,7 +6,7 @@ import { healthOf } from "#model/network/service-members.ts";
 import { isPlannedExit, type VmExit } from "#model/vm/vm-exit.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { grace, type Survey } from "./finding.ts";
-import { stoppedProgramsOf } from "#model/vm/program-restart.ts";
+import { stoppedProgramsOf } from "#model/program-restart.ts";
 
 export type Absence =
   /** Its user has halted it, or it starts again after it has done its work. */

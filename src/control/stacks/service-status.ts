@@ -15,7 +15,7 @@ import { listedVmToMessage } from "#wire/vm-message.ts";
 import { routesOf } from "./guess-services.ts";
 import { type Workload, workloadOf, workloadPathOf } from "./stack-objects.ts";
 import { MAIN_PROGRAM } from "#model/program-names.ts";
-import { stoppedProgramsOf } from "#model/vm/program-restart.ts";
+import { stoppedProgramsOf } from "#model/program-restart.ts";
 
 type Activity = Pick<StackServiceStatus, "state" | "health" | "message" | "wantedCount" | "servingCount" | "lastRun">;
 

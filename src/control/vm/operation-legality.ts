@@ -4,7 +4,7 @@ import { isBeingDeleted, isSuspended } from "#model/vm/vm-intent.ts";
 import { areVolumesSettled } from "#disks/rules/vm-volumes.ts";
 import type { Vm, VmIntent, VmOperationKind, VmState } from "#model/vm/vm.ts";
 import { cannotBeSuspended, hasSecrets } from "#model/secret/vm-secrets.ts";
-import { isChangingPrograms } from "#model/vm/program-restart.ts";
+import { isChangingPrograms } from "#model/program-restart.ts";
 import { refuseIfInner } from "#model/vm/inner-vm.ts";
 
 /** Sets the desired state. */

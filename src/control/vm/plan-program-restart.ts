@@ -1,5 +1,5 @@
 /**
- * Decides whether a request boots a VM, or touches only some of its programs (`model/vm/program-restart.ts`). Pure.
+ * Decides whether a request boots a VM, or touches only some of its programs (`model/program-restart.ts`). Pure.
  *
  *   vm restart                 boots, with the pending settings
  *   an apply, or --changed     restarts the programs that the pending settings touch, if these need no boot
@@ -21,7 +21,7 @@ import {
   programChangeOf,
   whyBoot,
 } from "#model/vm/program-changes.ts";
-import { bootGenerationOf, type ProgramChange, stoppedProgramsOf } from "#model/vm/program-restart.ts";
+import { bootGenerationOf, type ProgramChange, stoppedProgramsOf } from "#model/program-restart.ts";
 import { isSuspended, settingsOf, withPendingSettings } from "#model/vm/vm-intent.ts";
 import type { Vm, VmIntent, VmSettings } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";

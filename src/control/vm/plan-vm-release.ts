@@ -34,7 +34,7 @@ import {
   programControlOf,
   startOfPrograms,
   stoppedProgramsOf,
-} from "#model/vm/program-restart.ts";
+} from "#model/program-restart.ts";
 import { withProgramChange } from "./plan-program-restart.ts";
 
 /** Returns the release that the VM has after a user's operation. */

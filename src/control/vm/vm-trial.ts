@@ -8,7 +8,7 @@ import type { Clock } from "#base/clock.ts";
 import { isReadFromTraffic } from "#model/group/request-counts.ts";
 import { PROVING_MS, type Standing } from "#model/network/serving.ts";
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
-import { startOfPrograms } from "#model/vm/program-restart.ts";
+import { startOfPrograms } from "#model/program-restart.ts";
 import { isCleanExit } from "#model/vm/vm-exit.ts";
 import type { Vm, VmRelease } from "#model/vm/vm.ts";
 import { type EvidencePorts, gatherEvidence, recallRequests } from "../judge/gather-evidence.ts";

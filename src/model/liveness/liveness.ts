@@ -2,7 +2,7 @@
 import { invalid } from "../names.ts";
 import { LOST_VALUE } from "../secret/lost-settings.ts";
 import { MAIN_PROGRAM } from "../program-names.ts";
-import { type ProgramControl, stoppedProgramsOf } from "../vm/program-restart.ts";
+import { type ProgramControl, stoppedProgramsOf } from "../program-restart.ts";
 
 /**
  * - `starting`: the check has not passed yet, and the program still has time to start.

@@ -6,7 +6,7 @@ import type { VmPlacement } from "../vm/vm-placement.ts";
 import type { NetworkMember, NetworkService } from "./network.ts";
 import { selects } from "./plan-connection.ts";
 import { PUBLISHER_LABEL } from "./publication.ts";
-import { owesBoot } from "../vm/program-restart.ts";
+import { owesBoot } from "../program-restart.ts";
 
 export const NOT_CHECKED_YET = "its check has not run yet";
 export const CONNECTION_REFUSED = "connection refused";

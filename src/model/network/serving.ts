@@ -4,7 +4,7 @@ import { healthOf, NOT_CHECKED_YET, whyNotServing } from "./service-members.ts";
 import { isBeingDeleted } from "../vm/vm-intent.ts";
 import { CHECK_FAILS, UNHEALTHY, type Vm, type VmStatus } from "../vm/vm.ts";
 import { failsLiveness, isWatchedForLiveness } from "../liveness/liveness.ts";
-import { whyProgramsAreNotReady } from "../vm/program-restart.ts";
+import { whyProgramsAreNotReady } from "../program-restart.ts";
 
 /** A new VM has proved that it works when it has served for this long. */
 export const STEADY_MS = 10_000;

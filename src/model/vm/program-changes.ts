@@ -2,7 +2,7 @@
 import { hasSameContent } from "#base/same-content.ts";
 import { MAIN_PROGRAM, programNamesOf, splitProgram } from "../program-names.ts";
 import { secretNamesOf } from "../secret/vm-secrets.ts";
-import { owesBoot, type ProgramChange, stoppedProgramsOf } from "./program-restart.ts";
+import { owesBoot, type ProgramChange, stoppedProgramsOf } from "../program-restart.ts";
 import { type VmFieldName, vmFields } from "./vm-fields.ts";
 import { programFieldNames } from "./vm-programs.ts";
 import { costOf, differingSettings } from "./vm-update.ts";

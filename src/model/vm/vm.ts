@@ -14,7 +14,7 @@ import type { PublishedPort } from "./vm-network.ts";
 import type { CopyLimits, VmDiskCopy, VmMigration, VmPlacement } from "./vm-placement.ts";
 import type { SecretVersions } from "../secret/vm-secrets.ts";
 import type { GuestRuntime } from "../runtime-version.ts";
-import type { ProgramChange, ProgramControl, ProgramRestart } from "./program-restart.ts";
+import type { ProgramChange, ProgramControl, ProgramRestart } from "../program-restart.ts";
 
 export const vmStates = [
   "pending",

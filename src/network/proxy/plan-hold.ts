@@ -4,7 +4,7 @@
  * HAProxy queues only for servers that are busy, and answers 503 at once when it has none. So an action in Lua waits for
  * one. The node adds the service to a map before it disables the last server, and removes it after it has enabled the next.
  */
-import { LONGEST_HOLD_MS } from "#model/vm/program-restart.ts";
+import { LONGEST_HOLD_MS } from "#model/program-restart.ts";
 import { type BackendName, HELD_MAP } from "./proxy-names.ts";
 
 /** A request passes this much later at most. A thousand that wait cost little at this pace. */

@@ -1,7 +1,7 @@
 /** The programs of a simulated guest run nothing, but get new processes exactly when those of a real guest do. Pure. */
 import { hasSameContent } from "#base/same-content.ts";
 import { MAIN_PROGRAM, programNamesOf, splitProgram } from "#model/program-names.ts";
-import { revisionOf } from "#model/vm/program-restart.ts";
+import { revisionOf } from "#model/program-restart.ts";
 import { programFieldNames } from "#model/vm/vm-programs.ts";
 import { withRunsAsPrograms } from "../guest-runs.ts";
 import type { ProgramRequest } from "../machine-programs.ts";

@@ -65,7 +65,7 @@ import { diskSetStates } from "#disks/rules/disk-set.ts";
 import { nodeVerdicts } from "#model/cluster/node-verdict.ts";
 import { livenessStates } from "#model/liveness/liveness.ts";
 import { diskVolumeStates } from "#model/vm/vm-disk.ts";
-import { programRestartStates } from "#model/vm/program-restart.ts";
+import { programRestartStates } from "#model/program-restart.ts";
 
 const word = fc.string({ minLength: 1, maxLength: 20 });
 const role = fc.constantFrom(CallerRole.VIEWER, CallerRole.OPERATOR, CallerRole.ADMIN);
