@@ -76,6 +76,8 @@ bool run_steps(plan_part part, const char *key) {
   int status, child = sys(fork);
   if (child != 0) return child > 0 && sys(wait4, child, &status) == child && status == 0;
   block_signals(0);
+  // Otherwise, `fail` would report to whatever this process has open there, instead of the log.
+  sys(close, REPORT_FILE);
   perform_steps(*words, *last + length_of(*last) + 1 - *words);
   exit_with(0);
 }

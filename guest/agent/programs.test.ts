@@ -54,6 +54,27 @@ async function apply({ link }: NativeGuest, plan: GuestPlan): Promise<void> {
 }
 
 describe("programs of a plan", { concurrency: 4 }, () => {
+  test("are ready when they listen at their ready port, which the kernel writes with capital letters", async () => {
+    const network = { kind: "user", ports: [{ guestPort: 0x1f90 }] };
+    await using guest = await startNativeGuest(
+      planOf({
+        main: ["exec httpd -f -p 8080", { readyPort: 0x1f90, network }],
+        worker: [`echo follows; ${IDLE}`, { startAfter: ["main"] }],
+      }),
+    );
+    await untilReady(guest);
+    await guest.awaitLog(/worker \| follows/);
+  });
+
+  test("say why a step fails for a user that the image lacks", async () => {
+    const plan = planOf({ main: [IDLE] });
+    await using guest = await startNativeGuest({
+      ...plan,
+      prepare: [...plan.prepare, ["mount-secret", "", "/run/key", "/key", "unknown", ""]],
+    });
+    await guest.awaitLog(/the program's user does not exist/);
+  });
+
   test("start when the programs before them are ready or have completed, and the guest is ready after all", async () => {
     await using guest = await startNativeGuest(
       planOf({

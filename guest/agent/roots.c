@@ -127,14 +127,15 @@ void mount_secret(char **words) {
   *root = 0;
 }
 
-void remove_placeholders(char **) {
+void remove_placeholders(char **words) {
   static char text[1024 * 1024];
   char *lines = text;
   read_text(target, text, sizeof text);
   sys(unlink, target);
   for (char *path; *(path = split(&lines, '\n')) != 0;) {
     follow(root, path, target, "");
-    if (is_mount(target)) add_line(PLACEHOLDERS, path);
+    // Before the mounts, a missing one may be on a volume.
+    if (is_mount(target) || (!exists(target) && equal(words[1], "before-mounts"))) add_line(PLACEHOLDERS, path);
     else if (S_ISREG(facts_of(target).stx_mode) && facts_of(target).stx_size == 0) sys(unlink, target);
   }
 }

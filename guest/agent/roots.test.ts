@@ -124,6 +124,16 @@ describe("the root of a program", { skip: skipWithoutRoot() }, () => {
     assert.equal(stderr, "the files cannot be mounted at /app: the image has a folder there\n");
   });
 
+  it("gets a mounted folder where it had a mounted file", async () => {
+    using guest = await HostGuest.start();
+    guest.onDisk("vda", "true");
+    boot(guest, { settings: { files: [{ path: "/app/config", readOnly: true, entries: [file("", "one")] }] } });
+    boot(guest, {
+      settings: { files: [{ path: "/app/config", readOnly: true, entries: [FOLDER, file("a", "two")] }] },
+    });
+    assert.equal(guest.shell(MAIN, "cat /app/config/a"), "two");
+  });
+
   it("is replaced while the others stay, finds its changes after a rollback, and leaves nothing when it goes", async () => {
     using guest = await HostGuest.start();
     for (const name of ["vda", "one", "two", "three"]) guest.onDisk(name, `echo ${name} >version`);

@@ -122,7 +122,9 @@ uint64_t find_number(const char *text, const char *key, int base) {
   if (value == NULL) return 0;
   while (*value == ' ' || *value == '\t') value++;
   uint64_t number = 0;
-  for (int digit; (digit = hex_digit(*value)) >= 0 && digit < base; value++) number = number * base + digit;
+  // The kernel writes ports with capital letters.
+  for (int digit; (digit = hex_digit(*value >= 'A' ? *value | ('a' - 'A') : *value)) >= 0 && digit < base; value++)
+    number = number * base + digit;
   return number;
 }
 

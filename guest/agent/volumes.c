@@ -40,7 +40,7 @@ static bool find_original(char original[static PATH_MAX]) {
 // A new folder gets the files, the owner and the mode of the original. After a crash, a partial copy begins again, and a
 // complete one is moved into place. A file system is new while it has nothing but an empty lost+found.
 static void fill(const char *folder, char **words) {
-  char original[PATH_MAX], partial[PATH_MAX], complete[PATH_MAX], lost[PATH_MAX], from[PATH_MAX], to[PATH_MAX];
+  char original[PATH_MAX], partial[PATH_MAX], complete[PATH_MAX], lost[PATH_MAX], mark[PATH_MAX], from[PATH_MAX], to[PATH_MAX];
   bool has_original = find_original(original), is_new = !exists(folder);
   if (is_new) make_path(folder, S_IFDIR), sys(rmdir, JOIN(lost, words[1], "/lost+found"));
   JOIN(complete, folder, "/.blixard-complete");
@@ -48,8 +48,9 @@ static void fill(const char *folder, char **words) {
   long count = count_entries(folder);
   is_new |= count_entries(JOIN(lost, folder, "/lost+found")) == 0 && count == 1;
   // The volume may also have been new a moment ago, when another program got it.
-  static bool has_seen_new;
-  if ((has_seen_new |= is_new) && (is_new || count == 0)) report_new_data();
+  JOIN(mark, words[1], ".was-new");
+  if (is_new) create_text(mark, "");
+  if (is_new || (count == 0 && exists(mark) && (guest == NULL || !guest->is_ready))) report_new_data();
   if (is_new || (count == 0 && has_original && equal(words[4], "empty"))) {
     copy_tree(original, partial, words[6]);
     if (equal(words[5], "running")) require_unused(words[0], words[1], "after-copy");
@@ -81,6 +82,9 @@ void mount_volume(char **words) {
   bool is_file = exists(source) && !is_folder(source);
   if (exists(target) && is_folder(target) == is_file)
     refuse(WORDS(path, is_file ? " is a folder" : " is not a folder", ". Choose another path"));
+  // Programs get new roots at the same time, and one must not delete the other's partial copy. No program sees this folder.
+  int lock = must(open_file("/run", O_RDONLY));
+  must(sys(flock, lock, LOCK_EX));
   if (equal(words[5], "running")) require_unused(path, disk, "before-copy");
   if (!is_file) fill(source, words);
   if (exists(JOIN(mark, disk, UNOWNED)) && !equal(words[4], "held")) {
@@ -88,6 +92,7 @@ void mount_volume(char **words) {
     sys(sync);
     must(sys(unlink, mark));
   }
+  close_file(&lock);
   bind_mount(source, equal(words[3], "ro"));
 }
 

@@ -1,12 +1,14 @@
 /** The real steps for volumes, from the settings to the files that a program sees. */
 import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import type { VmSpec } from "#model/vm/vm.ts";
 import { planAttach, planDetach } from "#runtime/guest/plan-mounts.ts";
 import { planCarriage } from "#runtime/guest/plan-work.ts";
+import { encodeSteps } from "#runtime/guest/root-steps.ts";
 import { skipWithoutRoot } from "#test/support/capability.ts";
 import { HostGuest } from "#test/support/host-guest.ts";
-import { anImage, boot, bootSteps, replace, specOf } from "#test/support/roots-scene.ts";
+import { anImage, boot, bootSteps, planOf, replace, specOf } from "#test/support/roots-scene.ts";
 
 const MAIN = "/container";
 const IMAGE = `mkdir -p etc data/logs var; echo seed >data/.seed; ln data/.seed data/same; ln -s /etc data/link
@@ -46,6 +48,32 @@ describe("a volume", { skip: skipWithoutRoot() }, () => {
     guest.shell(MAIN, "rm -r /data/* /data/.seed");
     boot(guest, container);
     assert.equal(guest.shell(MAIN, "ls -A /data"), "");
+  });
+
+  it("counts as new for the program that gets it after the one that only holds it", async () => {
+    using guest = await startGuest("data");
+    guest.onDisk("own", IMAGE);
+    const container = {
+      settings: { volumes: ["data:/.volumes/data"], programs: [{ name: "db", volumes: ["data:/db"] }] },
+    };
+    boot(guest, container);
+    assert.equal(guest.shell("", "ls /run/agent/programs/db"), "has-new-data");
+    boot(guest, container);
+    assert.equal(guest.shell("", "ls /run/agent/programs/db"), "");
+  });
+
+  it("that is empty is filled once if two programs get new roots at the same time", async () => {
+    using guest = await startGuest("data");
+    guest.onDisk("own", "mkdir media");
+    guest.onDisk("two", "mkdir media; seq 300 | sed 's|^|media/|' | xargs touch");
+    const programs = ["web", "worker"].map((name) => ({ name, volumes: ["data:/media"] }));
+    const settings = { volumes: ["data:/.volumes/data"], programs };
+    boot(guest, { settings });
+    const next = planOf({ settings, images: { web: anImage("two"), worker: anImage("two") } });
+    guest.perform(next.prepare);
+    for (const [name, { steps }] of next.programs) writeFileSync(guest.pathOf(`guest/run/${name}`), encodeSteps(steps));
+    assert.equal(guest.shell("", "for name in web worker; do /bin/blixard-agent steps </run/$name & done; wait"), "");
+    assert.equal(guest.onDisk("data", "ls -A | wc -l"), "300");
   });
 
   it("keeps what fsck has found, and belongs to the program's user if the image has no such folder", async () => {
@@ -200,6 +228,19 @@ describe("a folder that an image declares with VOLUME", { skip: skipWithoutRoot(
       settings: { volumes: ["data:/.volumes/data"], programs: [{ name: "db", volumes: ["data:/var"] }] },
     });
     assert.equal(guest.onDisk("data", "cat data/rows"), "old");
+  });
+
+  it("moves into a volume that is added inside mounted files", async () => {
+    using guest = await startGuest("data");
+    guest.onDisk("own", "mkdir -p app/uploads");
+    const rootImage = anImage("vda", { volumes: ["/app/uploads"] });
+    const entries = [{ name: "", kind: "folder", mode: 0o755, content: "" }] as const;
+    const files = [{ path: "web:/app", readOnly: true, entries }];
+    boot(guest, { rootImage, settings: { files, programs: [{ name: "web" }] } });
+    guest.shell("/roots/web", "echo mine >/app/uploads/photo");
+    const programs = [{ name: "web", volumes: ["data:/app/uploads"] }];
+    boot(guest, { rootImage, settings: { files, programs, volumes: ["data:/.volumes/data"] } });
+    assert.equal(guest.onDisk("data", "cat photo"), "mine");
   });
 
   it("follows the main program to another image without a boot, through a boot, back, and to a new root disk", async () => {

@@ -64,16 +64,21 @@ function provide(guest: HostGuest, container: Container): RootsPlan {
   return plan;
 }
 
-/** Returns the steps of a boot, for a guest that has just forgotten its mounts. */
-export function bootSteps(guest: HostGuest, container: Container) {
+/** A guest performs each of these lists in a process of its own. */
+function listsOfBoot(guest: HostGuest, container: Container) {
   guest.reboot();
   const { boot, prepare, programs } = provide(guest, container);
-  return [...boot, ...prepare, ...programs.values().flatMap(({ steps }) => steps)];
+  return [[...boot, ...prepare], ...programs.values().map(({ steps }) => steps)];
+}
+
+/** Returns the steps of a boot, for a guest that has just forgotten its mounts. */
+export function bootSteps(guest: HostGuest, container: Container) {
+  return listsOfBoot(guest, container).flat();
 }
 
 export function boot(guest: HostGuest, container: Container = {}): void {
-  const complaints = guest.perform(bootSteps(guest, container));
-  if (complaints !== "") throw new Error(complaints);
+  const complaints = listsOfBoot(guest, container).map((steps) => guest.perform(steps));
+  if (complaints.some((text) => text !== "")) throw new Error(complaints.join(""));
 }
 
 /** Gives these programs of the running guest new roots. */

@@ -96,6 +96,7 @@ const SYSCTLS = {
 const DEVICE_LINKS = { fd: "/proc/self/fd", stdin: "fd/0", stdout: "fd/1", stderr: "fd/2" };
 const DOCKER_NAME_SERVER = "127.0.0.11";
 const DNS_PORT = 53;
+const PLACEHOLDERS = "/.blixard/placeholders";
 const ROOT_DEVICE = "/dev/vda";
 
 type Settings = Pick<VmProgram, "name" | "volumes" | "user" | "workingDir" | "tmpfs" | "shmSizeBytes" | "imageDigest">;
@@ -230,13 +231,16 @@ function planRoot({ spec, rootImage, runs = [] }: RootsInput, program: Program):
     ["mount-bind", "/run/blixard", tools],
     ...planAccounts(user),
     ...unless("exists", "/etc/mtab", [attempt(["link", `${root}/etc/mtab`, "/proc/mounts"])]),
+    // A folder may take the place of an earlier mounted file.
+    ["remove-placeholders", PLACEHOLDERS, "before-mounts"],
     ...outerFirst([
+      // These come first for a new volume at the same path, which begins with their data.
+      ...(hasFolders ? Array.from(lasting, (path) => inOrder(keep(path, "over-files"))) : []),
       ...program.tmpfs.map(planTmpfs),
       ...volumes,
       ...files.map(({ mount, path, folder }) => planFiles(mount, path, folder, image.volumes[0])),
-      ...(hasFolders ? Array.from(lasting, (path) => inOrder(keep(path, "over-files"))) : []),
     ]),
-    ["remove-placeholders", "/.blixard/placeholders"],
+    ["remove-placeholders", PLACEHOLDERS, "after-mounts"],
     ...[workingDir || image.workingDirectory, ...image.volumes].map((path) => attempt(["make-folder", path])),
     ["use-root", ""],
   ];

@@ -41,7 +41,7 @@ type PlainStep =
   /** The mode is octal. Without one, it depends on the user. */
   | readonly ["mount-secret", root: string, source: string, path: string, user: string, mode: string]
   /** Deletes the empty files that were created for earlier mounts, and that this file lists. */
-  | readonly ["remove-placeholders", path: string]
+  | readonly ["remove-placeholders", path: string, time: "before-mounts" | "after-mounts"]
   /** Adds the line, unless the list has a user with this number. */
   | readonly ["add-account", path: string, uid: string, line: string]
   /** Replaces the extra hosts in this folder's `hosts`. With "own", it also writes the guest's name there and to `hostname`. */
