@@ -5,9 +5,9 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtemp, rm, symlink, writeFile } from "node:fs/promises";
+import { connect, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Duplex } from "node:stream";
 import { findCacheDir } from "#config/paths.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { GuestNotice } from "#runtime/guest/guest-events.ts";
@@ -58,6 +58,15 @@ export interface NativeGuestOptions extends Pick<AgentLinkOptions, "secrets"> {
   readonly laterPrograms?: readonly string[];
 }
 
+/** The second end outlasts the guest. Otherwise, a write after the guest's end would fail, and drop its last report. */
+async function openPort(path: string): Promise<readonly [Socket, Socket]> {
+  const server = createServer({ pauseOnConnect: true }).listen(path);
+  const stream = connect(path);
+  const [port] = (await once(server, "connection")) as [Socket];
+  server.close();
+  return [stream, port];
+}
+
 export async function startNativeGuest(plan: GuestPlan, options: NativeGuestOptions = {}): Promise<NativeGuest> {
   const directory = await mkdtemp(join(tmpdir(), "blixard-guest-"));
   const busybox = findTool("busybox", { path: process.env["PATH"] ?? "", cacheDir: findCacheDir(process.env) });
@@ -65,11 +74,18 @@ export async function startNativeGuest(plan: GuestPlan, options: NativeGuestOpti
   await writeFile(join(directory, "agent"), Buffer.from(agentProgram, "base64"), { mode: 0o755 });
   await writeFile(join(directory, "plan"), encodePlan(plan));
   const names = [...plan.programs.map(({ name }) => name), ...(options.laterPrograms ?? [])];
+  const [stream, port] = await openPort(join(directory, "port"));
   const child = spawn("unshare", [...NAMESPACES, "sh", "-c", BOOT, "sh", directory, ...names], {
-    stdio: ["ignore", "pipe", "pipe", "pipe"],
+    stdio: ["ignore", "pipe", "pipe", port],
   });
-  const closed = once(child, "close");
-  const stream = child.stdio[3] as Duplex;
+  const hasReadAll = new Promise((resolve) => stream.once("close", resolve));
+  async function awaitEnd(): Promise<void> {
+    await once(child, "close");
+    port.end();
+    await hasReadAll;
+    port.destroy();
+  }
+  const closed = awaitEnd();
   let [log, portTail] = ["", ""];
   for (const output of [child.stdout, child.stderr])
     output?.on("data", (data: Buffer) => (log += data.toString().replaceAll("\u001c", "")));
