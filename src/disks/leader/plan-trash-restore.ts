@@ -100,7 +100,12 @@ function restoreVm(view: StoreView, entry: VmEntry, set: DiskSet, restore: Trash
   const own = planVolumesOfVm(view, deleted, restore);
   const secrets = planSecretsOfVm(view, deleted, restore);
   const spec = secrets.withNames({ ...deleted.spec, volumes: own.volumes });
-  const fresh = intentFrom(view, deleted.id, { ...deleted, vmName: deleted.name, spec }, restore);
+  const fresh = intentFrom(
+    view,
+    deleted.id,
+    { ...deleted, ...digestsOf(deleted), vmName: deleted.name, spec },
+    restore,
+  );
   const earlier = pendingSettingsOf(view, deleted, fresh);
   const isGone = (name: string): boolean =>
     secrets.replaced.includes(name) && view.object(secretKind, restore.project, name) === undefined;
@@ -143,6 +148,11 @@ function restoreVm(view: StoreView, entry: VmEntry, set: DiskSet, restore: Trash
   return { kind: "vm", answer, intent, restored, write: { records: recordsOf(view, intent.id), placement, timeMs } };
 }
 
+/** A description names the image below the root disk first, and settings name that of the main program. */
+function digestsOf({ imageDigest, rootImage }: VmSettings): Pick<VmDescription, "imageDigest" | "mainImageDigest"> {
+  return rootImage === undefined ? { imageDigest } : { imageDigest: rootImage.digest, mainImageDigest: imageDigest };
+}
+
 function lacksVolumes(vmName: string, missing: readonly string[]): BlixardError {
   const names = missing.map((text) => `volume ${splitVolume(text).name}`).join(" and ");
   const message = `VM ${vmName} would come back without ${names}, so its guest would find no data there`;
@@ -174,6 +184,7 @@ function pendingSettingsOf(
     ...pending,
     secretVersions: undefined,
     isImageShared: restored.isImageShared,
+    ...(pending.rootImage && { rootImage: restored.rootImage }),
     spec: { ...pending.spec, image, volumes, network },
   };
 }
