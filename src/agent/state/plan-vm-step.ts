@@ -252,7 +252,9 @@ function planMachine(
   const isAsWanted = machine.phase === wanted || (machine.phase === "blocked" && wanted === "ready");
   if (!isAsWanted) return { kind: wanted === "paused" ? "pause" : "resume" };
   if (machine.phase === "ready" && machine.liveness?.state === "hung") return { kind: "end_hung" };
-  if (machine.phase === "ready" && machine.programWatch !== undefined) {
+  // A program may keep failing for ever, so a later request does not wait for it.
+  const isAcknowledged = observed.observedGeneration >= assignment.generation;
+  if (machine.phase === "ready" && machine.programWatch !== undefined && isAcknowledged) {
     const { checkAtMs: untilMs } = machine.programWatch;
     return nowMs < untilMs ? { kind: "wait", untilMs, reason: "its programs start" } : { kind: "check_programs" };
   }

@@ -139,6 +139,8 @@ function judgePrograms(
   hold: ProgramWatch | undefined,
 ): Pick<ProgramRestart, "state" | "message"> {
   const awaited = programs.filter(({ name }) => restart.programs.includes(name));
+  // The check of a stopped program's service will not pass again, so nothing waits for it.
+  if (awaited.length === 0) return { state: "ready", message: "the other programs run on" };
   for (const { name, state, exit } of awaited) {
     if (state !== "ended" || exit === undefined || exit.code + exit.signal === 0) continue;
     const how = exit.signal === 0 ? `ended with exit code ${exit.code}` : `was killed by signal ${exit.signal}`;
@@ -154,9 +156,7 @@ function judgePrograms(
   const check = checks.find(({ serviceId, isPassing }) => !isPassing && hold?.serviceIds.includes(serviceId));
   if (check !== undefined)
     return { state: "starting", message: `it waits for the check of service ${check.serviceName}` };
-  const message =
-    awaited.length === 0 ? "the other programs run on" : `it has started ${programsText(restart.programs)}`;
-  return { state: "ready", message };
+  return { state: "ready", message: `it has started ${programsText(restart.programs)}` };
 }
 
 /** The liveness check may go through any program, and a new main program gets the time of a boot to pass it. */
