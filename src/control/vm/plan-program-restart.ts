@@ -8,6 +8,7 @@
  */
 import { BlixardError } from "#base/errors.ts";
 import { allNodesHave } from "#model/cluster/rolling-upgrade.ts";
+import { usesNodeKernel } from "#model/image/guest-runtime.ts";
 import { imageOfVm, supportsPrograms } from "#model/image/image.ts";
 import { findImageVersion } from "#model/image/image-versions.ts";
 import { diskBytesOfImage } from "#model/image/vm-from-image.ts";
@@ -46,7 +47,8 @@ export function whyBootInCluster(view: StoreView, vm: Vm, next: VmSettings): str
   // An apply plans before it has imported its images.
   const images = [vm.intent, next].flatMap((settings) => imageOf(view, vm.intent, settings) ?? []);
   const areContainers = images.every((image) => supportsPrograms(image) && image.guest === undefined);
-  return areContainers ? undefined : "only a container image can replace another one in a running guest";
+  if (!areContainers) return "only a container image can replace another one in a running guest";
+  return images.every(usesNodeKernel) ? undefined : "its image has a kernel of its own";
 }
 
 /** @throws BlixardError VM_STATE_CONFLICT unless an inner VM with these settings can start now */
@@ -132,7 +134,8 @@ function touchedBy({ restarted, started, stopped }: ProgramChange): readonly str
   return [...restarted, ...started, ...stopped];
 }
 
-function requireStoppable(view: StoreView, { name, owner }: VmIntent, stopsAll: boolean): void {
+function requireStoppable(view: StoreView, intent: VmIntent, stopsAll: boolean): void {
+  const { name, owner } = intent;
   const refuse = (reason: string, hint: string): never => {
     const message = `cannot stop only some programs of VM ${name}: ${reason}`;
     throw new BlixardError("VM_STATE_CONFLICT", message, { field: "programs", hint });
@@ -141,6 +144,10 @@ function requireStoppable(view: StoreView, { name, owner }: VmIntent, stopsAll: 
   if (owner !== undefined)
     refuse(`it belongs to ${owner.kind} ${owner.name}`, `Remove the program with \`blixard ${owner.kind} update\`.`);
   if (!allNodesRestartPrograms(view)) refuse("a node still has an earlier release", "Upgrade all nodes first.");
+  // The runtime in such an image starts all programs, so the node would refuse to boot it.
+  const image = imageOf(view, intent, intent);
+  if (image !== undefined && !usesNodeKernel(image))
+    refuse("its image has a kernel of its own", "Import the image without a kernel, or stop the whole VM.");
 }
 
 function planBoot(view: StoreView, vm: Vm, next: VmIntent, stopped: readonly string[]): VmIntent {

@@ -4,6 +4,7 @@ import { usesNodeKernel } from "#model/image/guest-runtime.ts";
 import { imageOfVm } from "#model/image/image.ts";
 import { findImageVersion } from "#model/image/image-versions.ts";
 import { findOlderPart, type OlderKernel } from "#model/runtime-version.ts";
+import { programsText, stoppedProgramsOf } from "#model/program-restart.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "./store-view.ts";
 
@@ -27,6 +28,8 @@ function findObstacle({ intent, status }: Vm, isFromTemplate: boolean): string {
   }
   if (status.state === "paused" || intent.desiredState !== "running") return "it does not run, so resume it first";
   if (intent.release?.state === "proving") return "a release of it is in progress";
+  const stopped = stoppedProgramsOf(intent);
+  if (stopped.length > 0) return `a restart would also start ${programsText(stopped)}, which a user has stopped`;
   // They may be those of a release that has failed.
   return intent.pending === undefined ? "" : "a restart would also give it its pending settings";
 }

@@ -54,6 +54,13 @@ scenario(
     ]);
     assert.partialDeepStrictEqual((await shown("db"))?.olderKernel, { part: "kernel", offered: NEW, obstacle: "" });
 
+    await scene.vms.updateVm({ vm: "db", spec: { programs: [{ name: "worker" }] } });
+    await scene.settle(scene.vms.restartVm({ vm: "db", onlyChanged: true }));
+    await scene.pass(PROBLEM_MS);
+    await scene.settle(scene.vms.stopVm({ vm: "db", programs: ["worker"] }));
+    assert.match((await shown("db"))?.olderKernel?.obstacle ?? "", /would also start program worker/);
+    await scene.change("start", "db");
+
     await scene.settle(scene.vms.updateVm({ vm: "db", spec: { vcpus: 2 } }));
     assert.match((await shown("db"))?.olderKernel?.obstacle ?? "", /pending settings/);
     await web.groups.restartGroup({ name: "web" });

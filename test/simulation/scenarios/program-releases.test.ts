@@ -1,6 +1,9 @@
 /** One program of a VM is replaced, restarted or stopped while the others run on. */
 import assert from "node:assert/strict";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
+import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
+import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
+import { importRequests } from "../workload/object-operations.ts";
 import { filesIn, table } from "./apply-steps.ts";
 import { addTarget } from "./backup-steps.ts";
 import { onProgramStart, startShop } from "./program-steps.ts";
@@ -129,6 +132,18 @@ scenario(
   },
 );
 
+scenario("a VM comes back from the trash on the root disk that it had before its release", ONE, async (scene) => {
+  const shop = await startShop(scene, { programs: [{ name: "worker" }] });
+  const { root } = shop.images();
+  const main = await shop.build();
+  await scene.settle(shop.release({ image: "app" }));
+  await scene.change("delete", "shop");
+  await scene.settle(scene.client(TrashService).restoreFromTrash({ item: shop.id }));
+  await scene.change("start", "shop");
+  await scene.expectVm("shop", { state: "running" });
+  assert.deepEqual(shop.images(), { main, root });
+});
+
 for (const moment of ["prepares", "has started the programs"] as const) {
   scenario(`a release goes on when its daemon is killed while the guest ${moment}`, ONE, async (scene) => {
     const shop = await startShop(scene);
@@ -152,6 +167,16 @@ for (const moment of ["prepares", "has started the programs"] as const) {
   });
 }
 
+scenario("a node follows other requests while a restarted program keeps failing", ONE, async (scene) => {
+  const shop = await startShop(scene);
+  shop.program("worker").isListening = false;
+  onProgramStart(scene, (program) => Object.assign(program, { state: "waiting", isListening: false }));
+  await scene.settle(scene.vms.restartVm({ vm: "shop", programs: ["worker"] }));
+  await scene.change("start", "shop");
+  const { generation, observedGeneration, programsWaiting } = await scene.vm("shop");
+  assert.deepEqual([observedGeneration, programsWaiting], [generation, "it waits for program worker"]);
+});
+
 scenario("a stopped program stays so after a crash, until a start", ONE, async (scene) => {
   const shop = await startShop(scene);
   const stop = (...programs: string[]) => scene.settle(scene.vms.stopVm({ vm: "shop", programs }));
@@ -168,6 +193,16 @@ scenario("a stopped program stays so after a crash, until a start", ONE, async (
   await scene.change("stop", "shop");
   await scene.settle(scene.vms.startVm({ vm: "shop", programs: ["nginx"] }));
   assert.deepEqual(shop.renewed(), ["nginx"]);
+});
+
+scenario("an image with a kernel of its own needs a boot, and its programs stop only together", ONE, async (scene) => {
+  // The boot gives the VM a new root disk, so it must have written nothing to the old one.
+  scene.quirks.idleGuests = true;
+  const shop = await startShop(scene);
+  await scene.client(ImageService).importImage(ReadableStream.from(importRequests("app", "default", 2, true)));
+  await scene.settle(shop.release({ image: "app" }));
+  assert.equal(scene.boots, 2);
+  await assert.rejects(scene.vms.stopVm({ vm: "shop", programs: ["worker"] }), /has a kernel of its own/);
 });
 
 scenario("the plan of an apply says whether the VM boots", ONE, async (scene) => {

@@ -179,11 +179,14 @@ export function importRequests(
   name: string,
   project: string,
   version = 1,
+  hasOwnKernel = false,
 ): Request<typeof ImageService.method.importImage>[] {
   const kernel = { role: ImageFileRole.KERNEL, sizeBytes: 4096n * BigInt(version) };
   const files = name === "small" ? [kernel] : [kernel, { role: ImageFileRole.DISK, sizeBytes: MEBIBYTE }];
   const commandLine = { disk: CONTAINER_WORKLOAD, app: `${CONTAINER_WORKLOAD} ${WITH_PROGRAMS}` }[name] ?? "";
-  return [{ project, message: { case: "header", value: { name, files, commandLine, guestAgent: name !== "silent" } } }];
+  const source = hasOwnKernel ? { source: { kernel: "vmlinuz" } } : {};
+  const value = { name, files, commandLine, guestAgent: name !== "silent", ...source };
+  return [{ project, message: { case: "header", value } }];
 }
 
 function aboutImage(method: DescMethod, weight: number): Operation {
