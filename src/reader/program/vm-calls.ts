@@ -158,7 +158,10 @@ export class VmCalls implements CallListener<Owner> {
   /** Returns the request that the call is, or that has caused it. */
   #release(call: GuestCall): Parent {
     const note = call.note as Parent | number;
-    if (typeof note === "number") return void this.#databases.ended(call);
+    if (typeof note === "number") {
+      this.#databases.ended(call);
+      return undefined;
+    }
     // The tally may keep the call for a while, but not all of its request.
     call.note = undefined;
     const request = typeof note === "object" ? note : undefined;

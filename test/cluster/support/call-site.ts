@@ -46,7 +46,7 @@ function openSite(cluster: TestCluster, receiver: OtlpReceiver) {
 
   /** Asks the route at the second node. Resolves with the status. @param secret is sent in two headers */
   async function get(host: string, path: string, secret = "none"): Promise<string> {
-    const [program = "", ...args] = [...cluster.network.prefix(2), process.execPath, "-e", CLIENT, host, path, secret];
+    const [program, ...args] = [...cluster.network.prefix(2), process.execPath, "-e", CLIENT, host, path, secret];
     return (await promisify(execFile)(program, args)).stdout.trim();
   }
 
