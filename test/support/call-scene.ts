@@ -37,7 +37,16 @@ export async function createCallScene(nodeCount: number, listeners: Partial<Call
     await telemetry.guests.routes.setProjects([]);
     const { clock, logger, metrics, tasks, guests } = telemetry;
     const reader = createCallReader({
-      ...{ nodeId, clock, logger, metrics, tasks, tools: labTools, directory: join(runDir, "calls"), inlets: guests.calls },
+      ...{
+        nodeId,
+        clock,
+        logger,
+        metrics,
+        tasks,
+        tools: labTools,
+        directory: join(runDir, "calls"),
+        inlets: guests.calls,
+      },
       taps: plane.taps ?? assert.fail("the plane is real"),
       isRead: (project) => !unread.has(project),
       keeper: { add: (batch) => void batches.push({ ...batch, nodeId }) },
@@ -55,7 +64,9 @@ export async function createCallScene(nodeCount: number, listeners: Partial<Call
   /** The agent does this for each machine. */
   function openInlet({ id: vmId, node }: Pick<SceneGuest, "id" | "node">, source: Partial<GuestSource> = {}) {
     const past = { bootId: () => "boot", causes: () => [], interruptions: () => [], interruptionLagMs: () => 0 };
-    return inlets.get(node)?.open({ vmId, vmName: vmId, project: "default", ...past, async keepRecords() {}, ...source });
+    return inlets
+      .get(node)
+      ?.open({ vmId, vmName: vmId, project: "default", ...past, async keepRecords() {}, ...source });
   }
 
   const kept = all.move();
@@ -63,7 +74,12 @@ export async function createCallScene(nodeCount: number, listeners: Partial<Call
     ...scene,
     ...{ site, batches, warnings, readers, inlets, openInlet },
     /** The guest also serves what lab-calls.ts has. */
-    async addProgram(name: string, node: SceneNode, values: Partial<NetworkMember> & { address: string }, source?: Partial<GuestSource>) {
+    async addProgram(
+      name: string,
+      node: SceneNode,
+      values: Partial<NetworkMember> & { address: string },
+      source?: Partial<GuestSource>,
+    ) {
       openInlet({ id: name, node }, { owner: values.owner, ...source });
       const guest = await scene.addGuest(name, node, values);
       await guest.call("serveCalls", undefined);
@@ -80,7 +96,8 @@ export async function createCallScene(nodeCount: number, listeners: Partial<Call
 
 /** Returns the readers and the captures that this process has started, with the processes of their jails. */
 export function findCallPrograms(): readonly { readonly pid: number; readonly kind: "reader" | "capture" | "jail" }[] {
-  const isOwn = (pid: number): boolean => pid === process.pid || (pid > 1 && isOwn(readProcessStat(pid)?.parentPid ?? 0));
+  const isOwn = (pid: number): boolean =>
+    pid === process.pid || (pid > 1 && isOwn(readProcessStat(pid)?.parentPid ?? 0));
   return readdirSync("/proc").flatMap((name) => {
     const [program = "", ...words] = /^\d+$/.test(name) ? readOrEmptySync(`/proc/${name}/cmdline`).split("\0") : [];
     const isReader = words.some((word) => /reader\/program\/main\.ts$|call-reader\.js$/.test(word));

@@ -35,8 +35,12 @@ export async function serveCalls(): Promise<void> {
   const redis = createServer((socket) => {
     socket.on("error", () => undefined);
     socket.on("data", (data) => {
-      const [name, , waitMs] = String(data).split("\r\n").filter((line) => /^\w/.test(line));
-      void delay(name === "WAIT" ? Number(waitMs) : 0).then(() => socket.write(name === "INCR" ? "-WRONGTYPE no\r\n" : "+OK\r\n"));
+      const [name, , waitMs] = String(data)
+        .split("\r\n")
+        .filter((line) => /^\w/.test(line));
+      void delay(name === "WAIT" ? Number(waitMs) : 0).then(() =>
+        socket.write(name === "INCR" ? "-WRONGTYPE no\r\n" : "+OK\r\n"),
+      );
     });
   });
   await Promise.all([once(web.listen(WEB_PORT), "listening"), once(redis.listen(REDIS_PORT), "listening")]);
