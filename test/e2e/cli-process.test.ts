@@ -260,7 +260,7 @@ test("bash completes nouns, verbs, options, values and names of VMs", async () =
   const run = join(node.directory, "run");
   assert.deepEqual(stdout.trimEnd().split("\n"), [
     "vm",
-    "restart resume",
+    "restart renew-kernel resume",
     "--memory",
     "web worker",
     "on-failure",

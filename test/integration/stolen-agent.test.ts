@@ -172,7 +172,7 @@ test("a call that a user has signed works only unchanged, for a few minutes, and
   assert.match(await start(signed()), /^VM_NOT_FOUND/, "the call was accepted");
   assert.match(await start(signed("node-2")), /has not signed/);
   assert.match(await start(signed("stolen", PROOF_LIFETIME_MS + 1_000)), /too old/);
-  const message = { $typeName: VmService.method.startVm.input.typeName, vm: "db", project: "", operationId: "" };
+  const message = create(VmService.method.startVm.input, { vm: "db" });
   assert.match(await start(signed(), changing({ message })), /has not signed/);
   const url = `https://node.blixard.internal/${VmService.typeName}/DeleteVm`;
   assert.match(await start(signed(), changing({ url })), /has not signed/);
